@@ -9,6 +9,7 @@ from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from random import Random
+from types import FrameType
 
 import pytest
 
@@ -145,12 +146,15 @@ def test_the_command_ends_at_its_limit(
 
 
 def test_control_c_ends_a_search(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    def press(*_: object) -> None:
-        raise KeyboardInterrupt
+    def press(_: int, frame: FrameType | None) -> None:
+        # Python discards an exception in other code that may be running, such as a callback of the garbage collector.
+        if frame and frame.f_globals["__name__"].startswith("raftcheck.oracle.history"):
+            signal.setitimer(signal.ITIMER_REAL, 0)
+            raise KeyboardInterrupt
 
     judge_history(hard_history(), model="keyvalue", max_seconds=0.1)  # compiles
     before = signal.signal(signal.SIGALRM, press)
-    signal.setitimer(signal.ITIMER_REAL, 2.0)
+    signal.setitimer(signal.ITIMER_REAL, 2.0, 0.05)
     try:
         start = time.process_time()
         code, out, err = run([str(written(tmp_path)), "--format", "json", "--model", "keyvalue"], capsys)
