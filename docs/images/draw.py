@@ -34,7 +34,7 @@ def draw(found: dict[str, Any], theme: str) -> str:
     lane = [28 + LANE * server for server in servers]
     start: dict[str, Any] = {"term": 0, "role": "follower", "log": [], "commit": 0, "row": TOP}
     before = [start for _ in servers]
-    lines, marks, texts = [], [], []
+    lines, shapes, texts = [], [], []
     y = TOP
     for number, event in enumerate(found["events"], 1):
         server, y = event["pid"], y + ROW
@@ -50,10 +50,10 @@ def draw(found: dict[str, Any], theme: str) -> str:
         key = elected or new["commit"] > old["commit"] or wrong
         colour = terms[new["term"]]
         if elected:
-            marks.append(f'<rect x="{lane[server] - 11}" y="{y - 11}" width="22" height="22" rx="4" fill="{colour}"/>')
-            marks.append(text(lane[server], y + 5, str(new["term"]), colours["inverse"], "middle", bold=True))
+            shapes.append(f'<rect x="{lane[server] - 11}" y="{y - 11}" width="22" height="22" rx="4" fill="{colour}"/>')
+            shapes.append(text(lane[server], y + 5, str(new["term"]), colours["inverse"], "middle", bold=True))
         else:
-            marks.append(f'<circle cx="{lane[server]}" cy="{y}" r="5" fill="{colour}"/>')
+            shapes.append(f'<circle cx="{lane[server]}" cy="{y}" r="5" fill="{colour}"/>')
         texts.append(text(TEXT, y + 5, str(number), colours["weak"], "end"))
         texts.append(text(TEXT + 14, y + 5, sentence, colours["text" if key else "weak"], bold=bool(key)))
         before[server] = new | {"row": y}
@@ -63,7 +63,7 @@ def draw(found: dict[str, Any], theme: str) -> str:
     y += ROW
     lines += [segment(lane[server], before[server], y, colours) for server in servers]
     y += 24
-    marks += [entry(lane[server], y, before[server], colours) for server in servers]
+    shapes += [entry(lane[server], y, before[server], colours) for server in servers]
     texts.append(text(TEXT + 14, y - 3, "The logs at the end. Filled: committed.", colours["weak"]))
     texts.append(text(TEXT + 14, y + 17, "The number is the term of the entry.", colours["weak"]))
     heads = [text(x, 24, f"s{server}", colours["text"], "middle", bold=True) for server, x in enumerate(lane)]
@@ -81,7 +81,7 @@ def draw(found: dict[str, Any], theme: str) -> str:
             f"<defs>{''.join(arrows)}</defs>",
             *heads,
             *lines,
-            *marks,
+            *shapes,
             *texts,
             "</svg>\n",
         ]

@@ -19,7 +19,7 @@ SVG = "{http://www.w3.org/2000/svg}"
 
 
 def bars(svg: str) -> list[tuple[set[str], str]]:
-    """The marks and the tooltip of each operation."""
+    """The styles and the tooltip of each operation."""
     return [
         (set(group.attrib["class"].split()), group.findtext(f"{SVG}title") or "")
         for group in ElementTree.fromstring(svg).iter(f"{SVG}g")
@@ -40,8 +40,8 @@ def examined(name: str, form: str) -> HistoryJudgement:
 def test_the_impossible_operation_is_marked() -> None:
     svg = picture(examined("stale-read.log", "jepsen"), "p.svg")
     found = bars(svg)
-    assert [text for marks, text in found if "impossible" in marks] == ["process 1: read -> 1 (lines 5-6)"]
-    assert len([text for marks, text in found if "needed" in marks]) == 3
+    assert [text for styles, text in found if "impossible" in styles] == ["process 1: read -> 1 (lines 5-6)"]
+    assert len([text for styles, text in found if "needed" in styles]) == 3
     assert [text for _, text in points(svg)] == ["1. process 0: write 1", "2. process 0: write 2"]
     assert "REJECT" in svg
     assert "prefers-color-scheme: dark" in svg
@@ -49,7 +49,7 @@ def test_the_impossible_operation_is_marked() -> None:
 
 def test_unknown_outcomes_are_dashed_and_points_follow_the_order() -> None:
     svg = picture(examined("unknown-write-seen-much-later.log", "jepsen"), "p.svg")
-    assert [text for marks, text in bars(svg) if "unknown" in marks] == ["process 0: write 7 -> ? (lines 1-2)"]
+    assert [text for styles, text in bars(svg) if "unknown" in styles] == ["process 0: write 7 -> ? (lines 1-2)"]
     order = points(svg)
     assert order == sorted(order)
     assert [text.split(". ")[1] for _, text in order] == [
@@ -92,7 +92,7 @@ def test_a_large_history_is_cut_to_what_can_be_read() -> None:
     svg = picture(judgement, "p.svg")
     found = bars(svg)
     assert len(found) == MAX_DRAWN
-    assert [text for marks, text in found if "impossible" in marks] == ["process 2: read -> 7 (line 0-)"]
+    assert [text for styles, text in found if "impossible" in styles] == ["process 2: read -> 7 (line 0-)"]
     assert f"{401 - MAX_DRAWN} operations are not drawn" in svg
 
 
@@ -104,9 +104,9 @@ def test_every_picture_is_xml_with_a_bar_for_each_operation(name: str, seed: int
     judgement = judge_history(faulty(WORLDS[name], random, 8, 3), model=WORLDS[name].model)
     found = bars(picture(judgement, "p.svg"))
     explanation = judgement.explanation
-    assert sum("impossible" in marks for marks, _ in found) == (explanation is not None)
+    assert sum("impossible" in styles for styles, _ in found) == (explanation is not None)
     if explanation:
-        assert sum("needed" in marks for marks, _ in found) == len(explanation.needed)
+        assert sum("needed" in styles for styles, _ in found) == len(explanation.needed)
     else:
         assert len(found) == len(judgement.history.calls)
 

@@ -130,8 +130,8 @@ def legend(scene: Scene) -> str:
 
 def draw_call(root: Element, scene: Scene, call: ClientCall, y: int, places: Mapping[Any, float], width: int) -> None:
     is_impossible = call.number == scene.impossible
-    marks = {"needed": call.number in scene.needed, "impossible": is_impossible, "unknown": call.completed is None}
-    group = add(root, "g", css=" ".join(["call", *(mark for mark, is_set in marks.items() if is_set)]))
+    styles = {"needed": call.number in scene.needed, "impossible": is_impossible, "unknown": call.completed is None}
+    group = add(root, "g", css=" ".join(["call", *(style for style, is_set in styles.items() if is_set)]))
     add(group, "title", call_line(call))
     start = places[call.invoked]
     length = (width - 4 if call.completed is None else places[call.completed]) - start
