@@ -51,7 +51,8 @@ class Column:
         self.count = 0
 
     def append(self, value: Any) -> int:
-        self.reserve(self.count + 1)
+        if self.count == len(self.array):
+            self.reserve(self.count + 1)
         self.array[self.count] = value
         self.count += 1
         return self.count - 1

@@ -364,8 +364,9 @@ class Relevance:
     def _add(self, node: int, of_ghost: int, kinds: Array, downs: Array) -> None:
         self._kinds.append(kinds)
         self._entries[node, of_ghost] = self._starts.append(self._downs.count)
-        for down in downs:
-            self._downs.append(down)
+        self._downs.count += len(downs)
+        self._downs.reserve(self._downs.count)
+        self._downs.array[self._downs.count - len(downs) : self._downs.count] = downs
 
 
 def possible_notices(tables: Tables) -> tuple[Array, Array]:

@@ -137,7 +137,7 @@ class Semantics:
         for send in sends:
             if not 0 <= send.to < len(self.system.processes):
                 raise ModelError(f"process {sender} sends to {send.to!r}: there is no such process")
-        return tuple(Envelope(to, sender, message) for to, message in sends)
+        return tuple([Envelope(to, sender, message) for to, message in sends])
 
     def _number(self, envelope: Envelope) -> int:
         """Number envelopes in the order of their first sending, which does not depend on hashes."""

@@ -117,15 +117,16 @@ class Symmetry:
 
     def is_renamed(self, step: Step | None, permutation: Permutation, renamed: Step | None) -> bool:
         """Return whether the second step is the renamed first one, ignoring irrelevant order."""
-        if step is not None:
-            sends = tuple(Send(permutation[to], self.value(message, permutation)) for to, message in step.sends)
-            step = Step(self.value(step.state, permutation), sends)
+        if step is None or renamed is None:
+            return step is renamed
+        sends = tuple([Send(permutation[to], self.value(message, permutation)) for to, message in step.sends])
+        step = Step(self.value(step.state, permutation), sends)
+        if sends == renamed.sends:
+            return step.state == renamed.state
         return comparable(step, self._system.network) == comparable(renamed, self._system.network)
 
 
-def comparable(step: Step | None, network: Network) -> tuple[Value, Contents] | None:
+def comparable(step: Step, network: Network) -> tuple[Value, Contents]:
     """Return the state and messages of a step, without a message order that has no effect."""
-    if step is None:
-        return None
     envelopes = (Envelope(to, 0, message) for to, message in step.sends)
     return step.state, after_send(NETWORKS[network], frozenset(), envelopes)

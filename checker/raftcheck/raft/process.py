@@ -9,6 +9,7 @@ recovered from a snapshot, and properties and refinement can refer to complete l
 
 from collections.abc import Iterable
 from functools import lru_cache
+from types import UnionType
 from typing import Any
 
 import msgspec
@@ -133,7 +134,7 @@ class RaftProcess:
         return Step(Node(self.raft.start(server, disk), disk))
 
 
-def is_delivery(input: ModelInput | Deliver, message: type) -> bool:
+def is_delivery(input: ModelInput | Deliver, message: type | UnionType) -> bool:
     return isinstance(input, Deliver) and isinstance(input.message, message)
 
 
@@ -238,6 +239,7 @@ def relabel_configuration(
     return core.Configuration(*(frozenset(permutation[server] for server in servers) for servers in fields))
 
 
+@lru_cache(100_000)
 def relabel_message(message: Any, permutation: Permutation) -> Any:
     """Rename the servers in a message or an input."""
     match message:

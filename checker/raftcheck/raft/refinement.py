@@ -82,6 +82,7 @@ def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
     return Observed(before.server, received if known is lost.server else None, known, sends, after.server)
 
 
+@lru_cache(REMEMBERED)
 def visible(server: core.ServerState) -> core.ServerState:
     """Return a server with those fields alone that are in the specification. Its log is whole, without a snapshot."""
     leads = server.role is LEADER
@@ -114,10 +115,11 @@ class Refinement:
         Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
         1.
         """
-        if step.state.server is before.server and not step.sends:  # type: ignore[attr-defined]
+        stays = step.state.server is before.server  # type: ignore[attr-defined]
+        if stays and all(is_refusal(sent.message, before.server) for sent in step.sends):
             return True
         key = self._renamed(observed(before, input, step))
-        if key.before == key.after and key.restarted is None and all(is_refusal(s, key.after) for s in key.sends):
+        if key.before == key.after and not key.restarted and all(is_refusal(s.message, key.after) for s in key.sends):
             return True
         if key not in self._known:
             if len(self._known) >= REMEMBERED:
@@ -215,11 +217,11 @@ class Refinement:
         return self._actions.configured(server)
 
 
-def is_refusal(sent: core.Send, sender: core.ServerState) -> bool:
+def is_refusal(message: Any, sender: core.ServerState) -> bool:
     """Return whether a message is a refusal in the sender's term. A server may refuse anything at any time."""
-    if sent.message.term != sender.current_term:
+    if message.term != sender.current_term:
         return False
-    match sent.message:
+    match message:
         case core.PreVoteResponse(vote_granted=granted) | core.RequestVoteResponse(vote_granted=granted):
             return not granted
         case core.AppendEntriesResponse(success=granted):

@@ -122,6 +122,9 @@ class Notice(Counts, frozen=True):
 
 NOTHING = Notice()
 
+UNLIMITED = core.LogMessage | core.VoteRequest | core.VoteResponse
+"""Messages whose deliveries no bound counts."""
+
 
 class Observer(NoticingScenario):
     """Forbids steps outside the bounds, and records the history."""
@@ -137,6 +140,9 @@ class Observer(NoticingScenario):
         was, server = before.server, after.server
         led = was.role is core.Role.LEADER
         is_elected = server.role is core.Role.LEADER and not (led and was.current_term == server.current_term)
+        applied, answered = applied_in(before, input, step), answered_in(before, step)
+        if is_delivery(input, UNLIMITED) and not (is_elected or applied or answered or self.bounds.cut):
+            return None  # most steps
         command = input.command if isinstance(input, core.ClientRequest) else None
         read = input.request_id if isinstance(input, core.ReadRequest) else None
         noticed = Notice(
@@ -153,8 +159,8 @@ class Observer(NoticingScenario):
             quorum_timeouts=int(isinstance(input, core.CheckQuorum)),
             changes=int(isinstance(input, core.ClientRequest) and input.change is not None),
             elected=(server.current_term, pid) if is_elected else None,
-            applied=applied_in(before, input, step),
-            answered=answered_in(before, step),
+            applied=applied,
+            answered=answered,
         )
         return None if noticed == NOTHING else noticed
 
