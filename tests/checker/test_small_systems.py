@@ -3,11 +3,12 @@
 import pytest
 
 from raftcheck import Network, explore
-from raftcheck.explore import MODES, Mode
+from raftcheck.explore import Mode
 from tests.systems import token_ring as ring
 from tests.systems import two_phase_commit as commit
 
 EVERY_STATE: list[Mode] = ["reference", "exact"]
+MODES: list[Mode] = [*EVERY_STATE, "covering"]
 
 
 @pytest.mark.parametrize("mode", EVERY_STATE)

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from msgspec.structs import replace
 
 from raftcheck import System, always_step, explore
 from raftcheck.cli.main import main
@@ -31,19 +30,23 @@ from raftcheck.raft.failures import (
     runs_with_changes,
 )
 from raftcheck.raft.failures_report import example_lines, verdict_of, wrong_cells
-from raftcheck.raft.mutants import CountOldVotes, HalfRoundedDown, HalfRoundedUp
+from raftcheck.raft.mutants import (
+    CommitScanStops,
+    CountOldVotes,
+    HalfRoundedDown,
+    HalfRoundedUp,
+    LearnerRefusesVote,
+    PreVoteKeepsTerm,
+    StaysWithDeadLeader,
+)
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import (
     Apply,
     ClientRequest,
-    PreVoteResponse,
     Receive,
-    RequestPreVote,
-    RequestVote,
     Role,
     Send,
     ServerState,
-    Step,
 )
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
@@ -111,49 +114,6 @@ class AllElectAndCommit(Raft):
 
     def quorum(self, voters: int) -> int:
         return voters
-
-
-class PreVoteKeepsTerm(Raft):
-    """A pre-vote tells nobody a newer term, and one of an older term is not answered (openraft #1796, etcd #8501).
-
-    One server has the longer log, the other the later term, and they refuse each other for ever.
-    """
-
-    def handle_message(self, state: ServerState, input: Receive) -> Step:
-        request = input.message
-        if not isinstance(request, RequestPreVote):
-            return super().handle_message(state, input)
-        is_granted = request.term >= state.current_term and self.is_log_up_to_date(request, state.log)
-        response = Send(input.sender, PreVoteResponse(request.term, vote_granted=True))
-        return Step(state, (response,) if is_granted else ())
-
-
-class StaysWithDeadLeader(Raft):
-    """A server refuses pre-votes while it knows a leader, and knows it forever (hashicorp/raft #606)."""
-
-    def request_pre_votes(self, state: ServerState) -> Step:
-        after, outputs = super().request_pre_votes(state)
-        return Step(replace(after, leader_id=state.leader_id), outputs)
-
-    def handle_request_pre_vote(self, state: ServerState, sender: int, request: RequestPreVote) -> Step:
-        return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else Step(state)
-
-
-class CommitScanStops(Raft):
-    """A leader commits nothing while the next entry is of an earlier term (RaftOS #30)."""
-
-    def leader_commit_index(self, state: ServerState) -> int:
-        following = state.log.after(state.commit_index, 1)
-        is_old = any(entry.term != state.current_term for entry in following)
-        return state.commit_index if is_old else super().leader_commit_index(state)
-
-
-class LearnerRefusesVote(Raft):
-    """A server that has not heard of its promotion refuses to vote (raft-rs #57, etcd PR #10998)."""
-
-    def handle_request_vote(self, state: ServerState, candidate: int, request: RequestVote) -> Step:
-        is_voter = state.id in self.configuration(state).voters
-        return super().handle_request_vote(state, candidate, request) if is_voter else Step(state)
 
 
 @pytest.mark.thorough(but=["HalfRoundedUp", "AllElect-"])

@@ -11,6 +11,7 @@ from raftcheck.cli.main import main
 from raftcheck.cli.mutants import explore_mutant, is_as_expected
 from raftcheck.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
 from raftcheck.raft.counterexample import load, recorded, replay
+from raftcheck.raft.properties import claim_named
 from raftimpl.core.raft import Raft, persist_change
 from raftimpl.core.types import Apply, Output, Persist, ServerState
 
@@ -70,6 +71,11 @@ SHORTEST = {
     "members-from-file": 13,
     "snapshot-has-uncommitted-members": 13,
     "snapshot-keeps-old-members": 16,
+    "pre-vote-keeps-term": 9,
+    "pre-vote-in-old-term": 3,
+    "stays-with-dead-leader": 7,
+    "commit-scan-stops": 4,
+    "learner-refuses-vote": 7,
 }
 """Exact mode's counterexamples, which are shortest. Covering mode's may be longer by a fifth at most.
 
@@ -125,7 +131,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
 @pytest.mark.thorough(but=["count-old-votes"])
 @pytest.mark.parametrize("mutant", [mutant for mutant in HARMFUL if mutant.name not in LONG], ids=name_of)
 def test_exact_mode_finds_the_shortest(mutant: Mutant) -> None:
-    claims = [checked for checked in safety(mutant.bounds) if checked.name == mutant.violates]
+    claims = [claim_named(mutant.violates, mutant.bounds, mutant.variant)]
     found = explore(raft_system(mutant.bounds, mutant.variant), claims, mode="exact").counterexample
     assert found is not None
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])
@@ -141,7 +147,7 @@ def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
 @pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
 def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
     """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""
-    claims = [checked for checked in safety(mutant.bounds) if checked.name == mutant.violates]
+    claims = [claim_named(mutant.violates, mutant.bounds)]
     result = explore(raft_system(mutant.bounds), claims, max_states=3_000)
     assert result.verdict in {"holds", "inconclusive"}
 

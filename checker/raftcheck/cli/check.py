@@ -14,6 +14,7 @@ from raftcheck.cli.results import LABELS, report
 from raftcheck.explore import MODES, Mode, Progress, TooManyStatesError, explore, state_graph
 from raftcheck.model import Kind, ModelError, Network, Property, System
 from raftcheck.raft.bounds import Bounds
+from raftcheck.raft.failures import availability
 from raftcheck.raft.mutants import mutant_named
 from raftcheck.raft.properties import raft_properties
 from raftcheck.raft.system import raft_system
@@ -28,7 +29,8 @@ ModeOption = Annotated[
     o.option(
         "covering: skip states that allow no more than another state (the default; only for lossy-duplicating "
         "networks). exact: visit every state and find shortest counterexamples (the default for other networks). "
-        "reference: the simplest algorithm, slow.",
+        "merging: explore similar states together, and use covering if a property may be violated (the default with "
+        "--changes). reference: the simplest algorithm, slow.",
         "|".join(MODES),
     ),
 ]
@@ -66,6 +68,8 @@ def check(
     Within the bounds, every order of timeouts, requests, deliveries, losses, duplications and crashes of the
     implementation is explored. The verdict is about these bounds only, and names them.
 
+    With --property Availability, any majority must be able to commit a new write from every state.
+
     \b
     Examples:
       raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
@@ -73,12 +77,14 @@ def check(
       raftproof check --mutant vote-for-whoever-asks-first --property "Leader Completeness" --save found
       raftproof check --servers 2 --terms 1 --mode exact --graph states.dot
       raftproof check --entries 1 --crashes 0 --compactions 1
+      raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
     """
     bounds = Bounds(**limits, candidates=o.candidates(candidates), cut=o.cut(cut))
-    system = raft_system(bounds, mutant_named(mutant).variant if mutant else Raft)
-    properties = chosen(raft_properties(bounds), only)
-    covers = bounds.network is Network.LOSSY_DUPLICATING
-    chosen_mode: Mode = o.one_of("--mode", mode, MODES) if mode else "covering" if covers else "exact"
+    variant = mutant_named(mutant).variant if mutant else Raft
+    system, properties = raft_system(bounds, variant), raft_properties(bounds)
+    if only:
+        properties = tuple(chosen([*properties, availability(bounds, variant)], only))
+    chosen_mode: Mode = o.one_of("--mode", mode, MODES) if mode else default_mode(bounds)
     require_graph(graph, chosen_mode, graph_max_states)
     require_writable(json)
     require_folder(save, "--save")
@@ -93,6 +99,12 @@ def check(
     if graph and json != "-":
         typer.echo(f"\nThe state graph is in {graph}: {size}.")
     return EXIT_CODES[result.verdict]
+
+
+def default_mode(bounds: Bounds) -> Mode:
+    if bounds.network is not Network.LOSSY_DUPLICATING:
+        return "exact"
+    return "merging" if bounds.changes else "covering"
 
 
 def chosen(properties: Iterable[Property], names: Sequence[str] | None) -> list[Property]:

@@ -13,7 +13,7 @@ from raftcheck.cli.output import progress_on_stderr, require_folder, require_wri
 from raftcheck.cli.results import LABELS, recorded_and_saved
 from raftcheck.explore import Progress, Result, explore
 from raftcheck.raft.mutants import MUTANTS, Mutant, mutant_named
-from raftcheck.raft.properties import raft_properties
+from raftcheck.raft.properties import claim_named, raft_properties
 from raftcheck.raft.refinement import NAME, refused_at
 from raftcheck.raft.system import raft_system
 from raftcheck.report import result_document
@@ -102,7 +102,7 @@ def check_mutants(chosen: Sequence[Mutant], progress: Callable[[Progress], None]
 
 def explore_mutant(mutant: Mutant, only: str | None, progress: Callable[[Progress], None] | None = None) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
-    properties = [checked for checked in raft_properties(mutant.bounds) if only in (None, checked.name)]
+    properties = (claim_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
     return explore(system, properties, progress=progress, bounds=mutant.bounds.to_dict())
 

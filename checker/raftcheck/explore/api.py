@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
 from raftcheck.explore.determinism import verify_deterministic
-from raftcheck.explore.limits import Limits, MemoryLimitError, peak_memory
+from raftcheck.explore.limits import LimitError, Limits, peak_memory
 from raftcheck.explore.monitor import require_distinct_names
 from raftcheck.explore.reference import ReferenceSearch
 from raftcheck.explore.result import Counterexample, Progress, PropertyResult, Result, Verdict, VerificationError
@@ -16,9 +16,10 @@ from raftcheck.model import ModelError, Property, System
 if TYPE_CHECKING:
     from raftcheck.explore.covering import CoveringSearch
     from raftcheck.explore.exact import ExactSearch
+    from raftcheck.explore.merging import MergingSearch
 
-Search: TypeAlias = "CoveringSearch | ExactSearch | ReferenceSearch"
-Mode = Literal["covering", "exact", "reference"]
+Search: TypeAlias = "CoveringSearch | ExactSearch | MergingSearch | ReferenceSearch"
+Mode = Literal["covering", "exact", "merging", "reference"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 
@@ -41,6 +42,8 @@ def explore(
     - Mode "covering" keeps only maximal networks, which is exact for safety on LOSSY_DUPLICATING networks.
     - Mode "exact" visits every state, finds shortest counterexamples and decides `recoverable`.
     - Mode "reference" does the same in the simplest way, without compiled code and symmetry.
+    - Mode "merging" explores states with equal summaries as one (`System.summarize`), and reaches furthest. If a merged
+      state violates a property, mode "covering" decides; the result names the mode that decided.
 
     The first two run compiled code, which is compiled on the first run on a machine, on `workers` threads (default: one
     per core). If `symmetry` is set and the system has a `relabel`, they explore states that differ only in process
@@ -61,6 +64,17 @@ def explore(
     require_distinct_names(properties)
     limits = Limits(max_states, max_depth, max_seconds, max_memory)
     search: Search
+    merging = None
+    if mode == "merging":
+        from raftcheck.explore.merging import MergingSearch
+
+        search = MergingSearch(system, properties, limits, progress, symmetry)
+        with without_garbage_collection():
+            _run(search)
+        if search.limit or not search.undecided:
+            return _result(search, mode, bounds or {})
+        search.watch.note(f"{search.undecided}: exploring again in covering mode")
+        mode, merging = "covering", search.watch
     if mode == "reference":
         search = ReferenceSearch(system, properties, limits, progress)
     elif mode == "covering":
@@ -71,6 +85,9 @@ def explore(
         from raftcheck.explore.recovery import CompleteSearch
 
         search = CompleteSearch(system, properties, limits, progress, symmetry, workers)
+    if merging:
+        search.watch.continue_from(merging)
+        gc.collect()  # the tables of the first search
     with without_garbage_collection():
         _run(search)
     return _result(search, mode, bounds or {})
@@ -85,14 +102,14 @@ def _run(search: Search) -> None:
         try:
             search.run()
         except Exception as error:
-            if not isinstance(error, MemoryError):
+            if not isinstance(error, LimitError | MemoryError):
                 verify_deterministic(search.semantics, search.answers())
             raise
         if search.limit is None:
             verify_deterministic(search.semantics, search.answers())
     except KeyboardInterrupt:
         search.limit = "interrupted"
-    except MemoryLimitError as error:
+    except LimitError as error:
         search.limit = str(error)
     except MemoryError:
         search.limit = "out of memory"

@@ -140,7 +140,7 @@ class CoveringSearch(CompiledSearch):
     """One covering search. Read the results from its fields after `run`."""
 
     def _prepare(self, system: System) -> None:
-        refuse_unless_valid(system, self.monitor.properties)
+        refuse_unless_valid(system, self.monitor.properties, "covering")
         self.rounds = 0
         self._effects = Effects(self.semantics, self.symmetry, self.monitor, self.tables)
         self._relevance = Relevance(system, self.tables, self._effects, self._threads.each)
@@ -383,14 +383,11 @@ def batches(frontier: list[tuple[int, int]]) -> Iterator[list[Chunk]]:
         yield [chunk for chunk in chunks if len(chunk.states)]
 
 
-def refuse_unless_valid(system: System, properties: Sequence[Property]) -> None:
+def refuse_unless_valid(system: System, properties: Sequence[Property], mode: str) -> None:
     if system.network is not Network.LOSSY_DUPLICATING:
         raise ModelError(
-            f'covering mode needs a network whose messages never go away, not {system.network.value}; use mode="exact"'
+            f'{mode} mode needs a network whose messages never go away, not {system.network.value}; use mode="exact"'
         )
     for checked in properties:
         if checked.kind is Kind.RECOVERABLE:
-            raise ModelError(
-                f"covering mode cannot tell whether {checked.name!r} is recoverable, because it drops covered "
-                'states; use mode="exact"'
-            )
+            raise ModelError(f'{mode} mode cannot tell whether {checked.name!r} is recoverable; use mode="exact"')

@@ -8,7 +8,7 @@ import numpy as np
 
 from raftcheck.explore.columns import Array, Column, Interner
 from raftcheck.explore.monitor import Monitor
-from raftcheck.explore.symmetry import Symmetry
+from raftcheck.explore.symmetry import Symmetry, inverse
 from raftcheck.explore.tables import Tables
 from raftcheck.model import Kind, Property, Value
 
@@ -34,6 +34,7 @@ class View:
         self._seen: Interner[Any] = Interner()
         self._signatures: Interner[bytes] = Interner()
         self._number_of, self._signature_of = Column(), Column()
+        self._representatives: dict[int, int] = {}
 
     def catch_up(self) -> None:
         if self._view is None:
@@ -48,6 +49,14 @@ class View:
         signatures: Array = values if self._view is None else self._signature_of.array[values]
         return signatures
 
+    def representative(self, value: int) -> int:
+        """Return the same value for all values with one signature."""
+        if self._view is None:
+            return value
+        if value >= self._signature_of.count:
+            self.catch_up()
+        return self._representatives.setdefault(self._signature_of.array.item(value), value)
+
     def seen(self, value: int) -> Any:
         return self._value(value) if self._view is None else self._seen.values[self._number_of.array[value]]
 
@@ -61,26 +70,26 @@ class PropertyJudge:
     def __init__(self, checked: Property, tables: Tables, renamings: Sequence[int]) -> None:
         self.property = checked
         self._tables, self._renamings = tables, renamings
-        self._states = View(lambda node: tables.nodes.values[node][1], checked.view, tables.renamed_nodes)
-        self._ghosts = View(tables.ghosts.values.__getitem__, checked.ghost_view, tables.renamed_ghosts)
+        self.states = View(lambda node: tables.nodes.values[node][1], checked.view, tables.renamed_nodes)
+        self.ghosts = View(tables.ghosts.values.__getitem__, checked.ghost_view, tables.renamed_ghosts)
         self._done: set[bytes] = set()
         self._said: dict[tuple[int, ...], bool] = {}
 
     def first_that_is(self, wanted: bool, rows: Array) -> int | None:
         """Return a new row for which the predicate is `wanted` under some renaming, if any."""
-        self._states.catch_up()
-        self._ghosts.catch_up()
+        self.states.catch_up()
+        self.ghosts.catch_up()
         for arguments in self._arguments(rows):
             if self.property.over == "cluster":
-                states, ghosts = self._states.signatures(arguments[:, :-1]), self._ghosts.signatures(arguments[:, -1:])
+                states, ghosts = self.states.signatures(arguments[:, :-1]), self.ghosts.signatures(arguments[:, -1:])
                 signatures = np.concatenate([states, ghosts], axis=1)
             else:
-                signatures = self._states.signatures(arguments)
+                signatures = self.states.signatures(arguments)
             for position in first_of_each(signatures):
                 key = signatures[position].tobytes()
                 if key not in self._done:
                     self._done.add(key)
-                    if any(self._says(self._renamed(arguments[position], r)) is wanted for r in self._renamings):
+                    if self.is_ever(wanted, arguments[position].tolist()):
                         return int(position)
         return None
 
@@ -95,19 +104,23 @@ class PropertyJudge:
             case "cluster":
                 yield rows
 
-    def _renamed(self, argument: Array, renaming: int) -> list[int]:
-        if self.property.over == "cluster":
-            renamed = self._tables.renamed_combinations(argument[np.newaxis], renaming)[0]
-        else:
-            renamed = self._tables.renamed_nodes.array[argument, renaming]
-        return [int(number) for number in renamed]
+    def is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:
+        """Return whether the predicate is `wanted` for some nodes (and a ghost) under any renaming."""
+        return any(self._says(self._renamed(argument, renaming)) is wanted for renaming in self._renamings)
+
+    def _renamed(self, argument: Sequence[int], renaming: int) -> list[int]:
+        nodes, ghosts = self._tables.renamed_nodes.array, self._tables.renamed_ghosts.array
+        if self.property.over != "cluster":
+            return [nodes.item(node, renaming) for node in argument]
+        pids = inverse(self._tables.symmetry.permutations[renaming])
+        return [*[nodes.item(argument[pid], renaming) for pid in pids], ghosts.item(argument[-1], renaming)]
 
     def _says(self, argument: list[int]) -> bool:
         states, ghosts = (argument[:-1], argument[-1:]) if self.property.over == "cluster" else (argument, [])
-        key = (*map(self._states.number, states), *map(self._ghosts.number, ghosts))
+        key = (*map(self.states.number, states), *map(self.ghosts.number, ghosts))
         if key not in self._said:
-            seen = tuple(map(self._states.seen, states))
-            given = (seen, self._ghosts.seen(ghosts[0])) if ghosts else seen
+            seen = tuple(map(self.states.seen, states))
+            given = (seen, self.ghosts.seen(ghosts[0])) if ghosts else seen
             self._said[key] = self.property.says(*given)
         return self._said[key]
 

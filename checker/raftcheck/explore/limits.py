@@ -55,8 +55,12 @@ class Limits:
                 raise ModelError(f"{name} must be at least {least}, not {value}")
 
 
-class MemoryLimitError(MemoryError):
-    """Raised instead of allocating memory beyond `max_memory`; its text is the limit."""
+class LimitError(Exception):
+    """Ends a search at a limit; its text is the limit."""
+
+
+class MemoryLimitError(LimitError, MemoryError):
+    """Raised instead of allocating memory beyond `max_memory`."""
 
 
 class Watch:
@@ -68,6 +72,10 @@ class Watch:
         self._start = time.monotonic()
         self._reported = self._start
         self.round = 1
+
+    def continue_from(self, earlier: "Watch") -> None:
+        """Count the time of an earlier search too."""
+        self._start = earlier._start
 
     @property
     def seconds(self) -> float:
@@ -90,6 +98,11 @@ class Watch:
         if limits.max_memory is not None and used_memory() >= limits.max_memory:
             return f"max_memory={limits.max_memory}"
         return None
+
+    def require_within_limits(self, states: int, transitions: int, depth: int, frontier: int) -> None:
+        """Report progress if it is due. Raises LimitError if a limit is reached."""
+        if limit := self.limit_reached(states, transitions, depth, frontier):
+            raise LimitError(limit)
 
     def afford(self, more: int) -> None:
         """Raise MemoryLimitError if `more` bytes would exceed the memory limit."""

@@ -94,10 +94,11 @@ class Result:
     """The verdict of an exploration, and its figures.
 
     - `states`: distinct global states in modes "exact" (with symmetry: up to renaming) and "reference", kept ones in
-      mode "covering".
-    - `all_states`: states including renamings, as any exact checker without symmetry counts them; None in mode
-      "covering".
+      mode "covering", merged ones in mode "merging".
+    - `all_states`: states including renamings, as any exact checker without symmetry counts them; None in modes
+      "covering" and "merging".
     - `local_tuples`: distinct combinations of process states and ghost, including renamings; the same in every mode.
+      None in mode "merging".
     - `complete`: whether every reachable state was visited; otherwise `limit` names the limit that was reached.
     - `transitions`: enabled inputs, deliveries and losses over all expanded states, without those that change nothing.
     - `depth`: greatest distance from the initial state. Mode "covering" does not count steps that only send. After a
@@ -119,7 +120,7 @@ class Result:
     depth: int
     local_states: int
     local_transitions: int
-    local_tuples: int
+    local_tuples: int | None
     seconds: float
     peak_memory: int
     symmetry: bool

@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
-from raftcheck.explore.monitor import Evaluator, Monitor
+from raftcheck.explore.monitor import ARGUMENTS, Evaluator, Monitor
 from raftcheck.explore.result import Counterexample, Event, GlobalState
 from raftcheck.explore.running import MAX_CACHED, Kinds, Run, Taken, kind_of
 from raftcheck.explore.semantics import Semantics, Successor, describe
@@ -211,10 +211,15 @@ def trapped(found: Counterexample, network: Network) -> Counterexample:
 
 
 def explained(found: Counterexample, properties: Sequence[Property]) -> Counterexample:
-    """Add the property's explanation of the last step, if it has one."""
-    explain = next((checked.explain for checked in properties if checked.name == found.violated), None)
-    if explain is None or not found.steps or found.steps[-1] is None:
+    """Add the property's explanation of the last step or state, if it has one."""
+    claim = next((checked for checked in properties if checked.name == found.violated), None)
+    if claim is None or claim.explain is None:
+        return found
+    if claim.over != "step":
+        broken = next((each for each in ARGUMENTS[claim.over](found.states[-1]) if not claim.predicate(*each)), None)
+        return replace(found, explanation=claim.explain(*claim.viewed(*broken))) if broken else found
+    if not found.steps or found.steps[-1] is None:
         return found
     pid, input, _ = found.events[-1]
     before = found.states[found.length - 1].processes[pid]
-    return replace(found, explanation=explain(before, input, found.steps[-1]))
+    return replace(found, explanation=claim.explain(before, input, found.steps[-1]))

@@ -1,5 +1,6 @@
 """Symmetry: states that differ only in the names of the processes are explored once."""
 
+from functools import cache
 from itertools import permutations
 from typing import Any, NoReturn
 
@@ -26,6 +27,7 @@ def compose(second: Permutation, first: Permutation) -> Permutation:
     return tuple(second[pid] for pid in first)
 
 
+@cache
 def inverse(permutation: Permutation) -> Permutation:
     """Return the renaming that undoes this one."""
     return tuple(permutation.index(pid) for pid in range(len(permutation)))

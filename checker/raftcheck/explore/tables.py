@@ -87,6 +87,7 @@ class Tables:
 
     def local(self) -> kernels.Local:
         """Return the tables for compiled code; valid until the next question is answered."""
+        self._reactions = with_room(self._reactions, len(self.nodes), self.most_places, fill=kernels.UNKNOWN)
         return kernels.Local(
             self._input_starts.array,
             self.input_counts.array,
@@ -111,7 +112,6 @@ class Tables:
             self.number_orbit(self.nodes, self.renamed_nodes, (pid, state), self._rename_node)
             self._input_starts.reserve(len(self.nodes))
             self.input_counts.reserve(len(self.nodes))
-            self._reserve_reactions()
         return self.nodes.number((pid, state))
 
     def ghost(self, ghost: Value) -> int:
@@ -128,15 +128,7 @@ class Tables:
                 self._messages_to[to] += 1
                 self.receivers.append(to)
                 self.senders.append(sender)
-            self._reserve_reactions()
         return self.messages.number(envelope)
-
-    def renamed_combinations(self, combinations: Array, renaming: int) -> Array:
-        renamed = np.empty_like(combinations)
-        for pid, to in enumerate(self.symmetry.permutations[renaming]):
-            renamed[:, to] = self.renamed_nodes.array[combinations[:, pid], renaming]
-        renamed[:, -1] = self.renamed_ghosts.array[combinations[:, -1], renaming]
-        return renamed
 
     def _rename_node(self, node, permutation):  # type: ignore[no-untyped-def]
         pid, state = node
@@ -155,8 +147,28 @@ class Tables:
         for number in range(first, len(interner)):
             column.append([orbit[product] for product in self.symmetry.products(chosen[number])])
 
-    def _reserve_reactions(self) -> None:
-        self._reactions = with_room(self._reactions, len(self.nodes), self.most_places, fill=kernels.UNKNOWN)
+    # Queries of searches in Python
+
+    def input_steps(self, node: int) -> list[int]:
+        """Return the steps of a node's inputs."""
+        if self._input_starts.array[node] == kernels.UNKNOWN:
+            self._open(node)
+        first = self._input_starts.array[node]
+        return [int(step) for step in self._input_steps.array[first : first + self.input_counts.array[node]]]
+
+    def outcome(self, step: int) -> tuple[int, Array]:
+        """Return the node after an allowed step, and the messages that it sends. Raises BrokenStepError."""
+        if not self.step_rows.array[step, kernels.JUDGED]:
+            self._judge(step)
+        after, _, _, first, count, _ = self.step_rows.array[step].tolist()
+        return after, self._sends.array[first : first + count]
+
+    def observed(self, ghost: int, notice: int) -> int:
+        """Return the ghost after a step with this notice, or FORBIDDEN."""
+        key = ghost << 32 | notice
+        if self.ghost_after[key] < 0:
+            self._observe(key)
+        return self.ghost_after[key]
 
     # Answers
 
@@ -186,7 +198,7 @@ class Tables:
         pid, state = self.nodes.values[node]
         inputs = self.semantics.inputs(pid, state)
         self.symmetry.verify_inputs(pid, state, inputs)
-        steps = [step for step in (self._step(node, input) for input in inputs) if step != kernels.DISABLED]
+        steps = [step for step in (self.step(node, input) for input in inputs) if step != kernels.DISABLED]
         self._input_starts.array[node] = self._input_steps.count
         self.input_counts.array[node] = len(steps)
         for step in steps:
@@ -195,7 +207,7 @@ class Tables:
     def _react(self, key: int) -> None:
         node, message = key >> 32, key & 0xFFFFFFFF
         _, sender, content = self.messages.values[message]
-        step = self._step(node, Deliver(sender, content))
+        step = self.step(node, Deliver(sender, content))
         if step != kernels.DISABLED and self.semantics.system.network is Network.LOSSY_DUPLICATING:
             _, before, _, done = self.steps[step]
             if done.state == before and not done.sends and self.step_rows.array[step, kernels.NOTICE] < 0:
@@ -245,7 +257,7 @@ class Tables:
         for message in sends:
             self._sends.append(message)
 
-    def _step(self, node: int, input: Value) -> int:
+    def step(self, node: int, input: Value) -> int:
         """Execute a step, and check its renamings; return its number, or DISABLED."""
         key = (node, input)
         if key not in self._step_numbers:
@@ -313,7 +325,7 @@ class Tables:
             observations,
         )
 
-    def combination(self, row: Array) -> tuple[tuple[Value, ...], Value]:
+    def combination(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
         *nodes, ghost = (int(number) for number in row)
         return tuple(self.nodes.values[node][1] for node in nodes), self.ghosts.values[ghost]
 

@@ -10,7 +10,7 @@ from raftcheck.model.system import ModelError
 Scope = Literal["process", "pair", "cluster", "step"]
 Predicate = Callable[..., bool]
 View = Callable[[Any], Any]
-Explanation = Callable[[Any, Any, Any], str | None]
+Explanation = Callable[..., str | None]
 
 
 class Kind(enum.Enum):
@@ -36,7 +36,7 @@ class Property:
     - `view`, `ghost_view`: applied to states and ghost before the predicate. Explorers evaluate it once per distinct
       view.
     - `symmetric`: whether a predicate over steps is independent of process names.
-    - `explain`: returns in words why a step breaks the property.
+    - `explain`: takes the arguments of the predicate, and returns in words why they break the property.
     """
 
     name: str
@@ -58,17 +58,19 @@ class Property:
             raise ValueError(f"property {self.name!r}: a predicate over steps has no views")
         if self.over != "step" and self.symmetric:
             raise ValueError(f'property {self.name!r}: only predicates over="step" can be declared symmetric')
-        if self.over != "step" and self.explain:
-            raise ValueError(f'property {self.name!r}: only predicates over="step" can explain themselves')
 
     def predicate(self, *arguments: Any) -> bool:
         """Return the result for states (and ghost) or a step; views are applied first."""
         if self.view is None and self.ghost_view is None:
             return self.says(*arguments)
+        return self.says(*self.viewed(*arguments))
+
+    def viewed(self, *arguments: Any) -> tuple[Any, ...]:
+        """Return the arguments of the predicate after the views were applied."""
         if self.over != "cluster":
-            return self.says(*map(self._seen, arguments))
+            return tuple(map(self._seen, arguments))
         states, ghost = arguments
-        return self.says(tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost)
+        return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
 
     def says(self, *seen: Any) -> bool:
         """Return the predicate's result for arguments to which the views were applied already.
@@ -94,9 +96,10 @@ def always(
     source: str = "",
     view: View | None = None,
     ghost_view: View | None = None,
+    explain: Explanation | None = None,
 ) -> Property:
-    """Claim that the predicate is true in every reachable state."""
-    return Property(name, Kind.ALWAYS, over, predicate, source, view, ghost_view)
+    """Claim that the predicate is true in every reachable state. For the arguments, see `Property`."""
+    return Property(name, Kind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
 
 
 def always_step(

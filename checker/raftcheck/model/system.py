@@ -98,6 +98,10 @@ class System:
     `relabel(value, permutation)` renames the pids in a state, input, message or ghost: pid i becomes permutation[i].
     Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
     to renaming.
+
+    `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
+    the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
+    cannot change a verdict. `relabel` must rename summaries too.
     """
 
     processes: Sequence[Process]
@@ -105,6 +109,7 @@ class System:
     lossy: bool = True
     scenario: Scenario | None = None
     relabel: Callable[[Any, tuple[int, ...]], Any] | None = None
+    summarize: Callable[[Any, Any], Value] | None = None
 
     @property
     def loses_messages(self) -> bool:

@@ -15,7 +15,7 @@ from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.labels import RaftLabels
 from raftcheck.raft.mutants import mutant_named
 from raftcheck.raft.process import ModelInput
-from raftcheck.raft.properties import safety
+from raftcheck.raft.properties import claim_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import SCHEMA
 from raftcheck.report.document import counterexample_document
@@ -98,12 +98,9 @@ def replay(read: Recorded) -> Replayed:
     """Replay a recorded counterexample on the implementation, with its mutant if it names one."""
     bounds = Bounds.from_dict(read.bounds)
     variant = mutant_named(read.mutant).variant if read.mutant else Raft
-    claimed = safety(bounds)
-    if read.property not in {p.name for p in claimed} | {RAISED}:
-        raise ModelError(f"there is no property {read.property!r}; this file may be of another version")
+    claims = [] if read.property == RAISED else [claim_named(read.property, bounds, variant)]
     semantics = Semantics(raft_system(bounds, variant))
     events = [_event(event, bounds) for event in read.events]
-    claims = [checked for checked in claimed if checked.name == read.property]
     executed = execute(semantics, events)
     if executed is None:
         possible = next(n for n in range(len(events)) if execute(semantics, events[: n + 1]) is None)

@@ -9,17 +9,17 @@ If the members change in the run, only failures that leave a majority count: the
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
+from functools import cache
 from itertools import combinations
-from typing import Literal, NamedTuple
+from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from raftcheck.explore import Counterexample, Progress
 from raftcheck.explore.api import without_garbage_collection
-from raftcheck.explore.covering import CoveringSearch
 from raftcheck.explore.limits import Limits, Watch
 from raftcheck.explore.result import GlobalState
 from raftcheck.explore.semantics import Semantics, Successor, describe
 from raftcheck.explore.shorten import only_sends
-from raftcheck.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Step, System
+from raftcheck.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftcheck.raft.bounds import Bounds, counted
 from raftcheck.raft.process import ModelInput, Node, RaftProcess
 from raftcheck.raft.system import raft_system
@@ -27,6 +27,9 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
 from raftspec.quorum import majority
+
+if TYPE_CHECKING:
+    from raftcheck.explore.covering import CoveringSearch
 
 MORE_TERMS = 2
 """Number of additional terms in which the survivors may start elections."""
@@ -36,6 +39,8 @@ NEW_WRITE = b"new"
 
 NO_NEW_WRITE = "No New Write"
 """Property whose counterexample is a behaviour that reaches the goal."""
+
+AVAILABILITY = "Availability"
 
 FAILED = None
 
@@ -190,6 +195,23 @@ def reaches_goal(step: Step | None) -> bool:
     )
 
 
+def availability(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return the claim that any majority can commit a new write, from every state. It searches in each state."""
+    continuations, raft = Continuations(bounds, variant, lambda: None), bounds.raft()
+    is_stuck = cache(lambda situation: has_majority(situation, raft) and continuations.search(situation) is None)
+
+    def explain(nodes: Nodes, _: object) -> str | None:
+        # Few survivors first: a search without success visits all their behaviours.
+        for failures in reversed(range(len(nodes))):
+            for situation in filter(is_stuck, after_failures(nodes, failures)):
+                names = " and ".join(f"s{node.server.id}" for node in situation if node is not FAILED)
+                return f"if all messages are lost now, {names} alone cannot commit a write in {MORE_TERMS} more terms"
+        return None
+
+    source = "Any majority of the voters can commit a new write, even if all messages in flight are lost."
+    return always(AVAILABILITY, lambda *state: explain(*state) is None, "cluster", source=source, explain=explain)
+
+
 class Example(NamedTuple):
     """A situation, and how the survivors commit a new write from there; None if they cannot."""
 
@@ -310,7 +332,9 @@ class Explorer:
         seconds = self.watch.seconds - begun
         self.rows.append(FailureRow(bounds, run.states, len(reached), len(continuations.hopeless), seconds, cells))
 
-    def _run(self, bounds: Bounds) -> CoveringSearch:
+    def _run(self, bounds: Bounds) -> "CoveringSearch":
+        from raftcheck.explore.covering import CoveringSearch  # importing compiled code is slow
+
         system = raft_system(bounds, self._variant, CarefulProcess)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.watch.seconds)
         run = CoveringSearch(system, (), Limits(max_seconds=left), self._progress)

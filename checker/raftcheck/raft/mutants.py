@@ -42,6 +42,8 @@ class Mutant:
 READS = "reads are not in the specification"
 NEXT_INDEX = "next_index is not in the specification: safety does not depend on it"
 
+PROGRESS = "the specification is about safety, not about progress"
+
 MUTANTS: dict[str, Mutant] = {}
 
 
@@ -497,6 +499,69 @@ class ReadWithoutConfirming(Raft):
 
     def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
         return True
+
+
+# Availability: no safety property breaks, but a majority can never commit a write again
+
+PRE_VOTE = Bounds(terms=2, entries=0, pre_vote=True)
+
+
+@mutant("Availability", PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=PROGRESS)
+class PreVoteKeepsTerm(Raft):
+    """A pre-vote tells nobody a newer term: the longer log and the later term refuse each other for ever."""
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        request = input.message
+        if not isinstance(request, core.RequestPreVote):
+            return super().handle_message(state, input)
+        is_granted = request.term >= state.current_term and self.is_log_up_to_date(request, state.log)
+        response = core.Send(input.sender, core.PreVoteResponse(request.term, vote_granted=True))
+        return core.Step(state, (response,) if is_granted else ())
+
+
+@mutant("Availability", PRE_VOTE, "canonical/raft #279", invisible=PROGRESS)
+class PreVoteInOldTerm(Raft):
+    """A server does not adopt the newer term of a pre-vote, so it grants no pre-vote that counts."""
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        is_pre_vote = isinstance(input.message, core.RequestPreVote | core.PreVoteResponse)
+        is_ignored = is_pre_vote and input.message.term > state.current_term
+        return core.Step(state) if is_ignored else super().handle_message(state, input)
+
+
+@mutant("Availability", PRE_VOTE, "hashicorp/raft #606 and #609", invisible=PROGRESS)
+class StaysWithDeadLeader(Raft):
+    """A server refuses pre-votes while it knows a leader, and knows it for ever."""
+
+    def request_pre_votes(self, state: core.ServerState) -> core.Step:
+        after, outputs = super().request_pre_votes(state)
+        return core.Step(replace(after, leader_id=state.leader_id), outputs)
+
+    def handle_request_pre_vote(self, state: core.ServerState, sender: int, request: core.RequestPreVote) -> core.Step:
+        return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else core.Step(state)
+
+
+@mutant("Availability", Bounds(servers=2, terms=2, entries=0), "RaftOS #30", invisible=PROGRESS)
+class CommitScanStops(Raft):
+    """A leader commits nothing while the next entry is of an earlier term."""
+
+    def leader_commit_index(self, state: core.ServerState) -> int:
+        is_old = any(entry.term != state.current_term for entry in state.log.after(state.commit_index, 1))
+        return state.commit_index if is_old else super().leader_commit_index(state)
+
+
+@mutant(
+    "Availability",
+    Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True),
+    "raft-rs #57, etcd PR #10998",
+    invisible=PROGRESS,
+)
+class LearnerRefusesVote(Raft):
+    """A server that has not heard of its promotion refuses to vote."""
+
+    def handle_request_vote(self, state: core.ServerState, candidate: int, request: core.RequestVote) -> core.Step:
+        is_voter = state.id in self.configuration(state).voters
+        return super().handle_request_vote(state, candidate, request) if is_voter else core.Step(state)
 
 
 # Harmless

@@ -4,14 +4,16 @@ from collections.abc import Callable
 from operator import attrgetter
 from typing import Any, NamedTuple, TypeVar
 
-from raftcheck.model import Deliver, Network, Property, Scope, always, always_step, sometimes
+from raftcheck.model import Deliver, ModelError, Network, Property, Scope, always, always_step, sometimes
 from raftcheck.model.properties import Predicate, View
 from raftcheck.raft.bounds import Bounds
+from raftcheck.raft.failures import availability
 from raftcheck.raft.process import Crash, CrashWithin, ModelInput, Node, is_delivery, whole
 from raftcheck.raft.refinement import refines
 from raftcheck.raft.system import Committed, History, Read
 from raftimpl.core import types as core
 from raftimpl.core.checks import INVARIANTS, one_vote_a_term, terms_never_go_back
+from raftimpl.core.raft import Raft
 from raftimpl.core.types import Step as CoreStep
 from raftspec.quorum import majority
 
@@ -379,6 +381,14 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
     If a step breaks several properties, the first one is reported.
     """
     return (*CLAIMS, acknowledged_writes_are_never_lost(bounds), refines(bounds.servers, bounds.spares))
+
+
+def claim_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return a safety property, or Availability, which is checked only on request. Raises ModelError."""
+    known = {checked.name: checked for checked in (*safety(bounds), availability(bounds, variant))}
+    if name not in known:
+        raise ModelError(f"there is no property {name!r}; there are: {', '.join(known)}")
+    return known[name]
 
 
 SAFETY = safety()

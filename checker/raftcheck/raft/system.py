@@ -17,6 +17,7 @@ from raftcheck.raft.process import (
     is_delivery,
     relabel_disk,
     relabel_entry,
+    relabel_log,
     relabel_message,
     relabel_server,
 )
@@ -33,11 +34,33 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         lossy=bounds.lossy,
         scenario=Observer(bounds),
         relabel=relabel_raft if bounds.is_symmetric else None,
+        summarize=summarize,
     )
 
 
+class ServerSummary(core.Value, frozen=True):
+    """The facts that others rely on: a server's term and log, its votes for others, and its logs as a leader.
+
+    Merging mode does not tell servers apart by other fields, such as match_index and commit_index.
+    """
+
+    term: int
+    log: core.Log
+    promises: tuple[core.DurableState, ...]  # in the order of terms
+
+
+def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
+    server, term = node.server, node.server.current_term
+    promises = {promise.current_term: promise for promise in before.promises} if before else {}
+    if server.role is core.Role.LEADER:
+        promises[term] = core.durable(server)
+    elif server.voted_for not in (None, server.id):
+        promises[term] = core.DurableState(term, server.voted_for)
+    return ServerSummary(term, server.log, tuple(promises.values()))
+
+
 def relabel_raft(value: Any, permutation: Permutation) -> Any:
-    """Rename the servers in a node, a history, a message or an input."""
+    """Rename the servers in a node, a history, a summary, a message or an input."""
     if isinstance(value, Node):
         return Node(relabel_server(value.server, permutation), relabel_disk(value.disk, permutation), value.crash_after)
     if isinstance(value, History):
@@ -49,6 +72,9 @@ def relabel_raft(value: Any, permutation: Permutation) -> Any:
                 for each in value.committed
             ),
         )
+    if isinstance(value, ServerSummary):
+        promises = tuple(relabel_disk(promise, permutation) for promise in value.promises)
+        return ServerSummary(value.term, relabel_log(value.log, permutation), promises)
     return relabel_message(value, permutation)
 
 

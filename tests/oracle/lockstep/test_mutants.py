@@ -9,6 +9,7 @@ from raftcheck.oracle.lockstep.reference_peer import ReferencePeer
 from raftcheck.oracle.lockstep.run import LockstepRun
 from raftcheck.oracle.lockstep.schedules import ScheduleShrinker, replay
 from raftcheck.raft import MUTANTS
+from raftcheck.raft.mutants import PROGRESS
 from tests.conftest import ROOT
 from tests.oracle.lockstep.mutants import FOUND, Found
 from tests.oracle.lockstep.peers import lying
@@ -25,7 +26,9 @@ NOT_EXERCISED = [
 UNSEEN = ["count-learners"]
 """Not found with seed 1, but with others."""
 
-INVISIBLE = [name for name, mutant in MUTANTS.items() if mutant.invisible]
+INVISIBLE = [name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", PROGRESS)]
+STUCK = [name for name, mutant in MUTANTS.items() if mutant.invisible == PROGRESS]
+"""They break no safety property."""
 
 
 def plan_for(found: Found) -> LockstepPlan:
@@ -37,7 +40,7 @@ def driven(name: str, plan: LockstepPlan) -> LockstepOutcome:
 
 
 def test_every_mutant_is_found_or_invisible_or_harmless_or_says_why_it_is_none_of_these() -> None:
-    assert sorted([*FOUND, *INVISIBLE, *HARMLESS, *NOT_EXERCISED, *UNSEEN]) == sorted(MUTANTS)
+    assert sorted([*FOUND, *INVISIBLE, *HARMLESS, *NOT_EXERCISED, *UNSEEN, *STUCK]) == sorted(MUTANTS)
 
 
 @pytest.mark.thorough(but=["half-rounded-down", "compare-index-only", "forget-log"])

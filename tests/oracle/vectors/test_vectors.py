@@ -174,7 +174,7 @@ def test_what_is_not_reached_is_listed(
 def test_every_known_bug_that_a_step_shows_is_shown_by_a_vector(
     selection: Selection, with_snapshots: Selection, with_members: Selection
 ) -> None:
-    harmful = {name for name, mutant in MUTANTS.items() if mutant.violates}
+    harmful = {name for name, mutant in MUTANTS.items() if mutant.violates and not mutant.bounds.pre_vote}
     shown = {*selection.bugs, *with_snapshots.bugs, *with_members.bugs}
     assert harmful - shown == {"change-before-own-commit"}, "the model requests a change only when it is possible"
     special = ("compactions", "quorum_timeouts", "changes")
