@@ -50,6 +50,10 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     assert run.counts["crashes"] > 0
 
 
+def test_a_promotion_at_the_very_end_is_no_difference_of_the_stores(tmp_path: Path) -> None:
+    assert not torture(Plan(72), tmp_path).findings
+
+
 def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
     for name in ("one", "two"):
         torture(Plan(7, 3), tmp_path / name)

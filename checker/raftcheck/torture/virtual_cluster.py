@@ -44,6 +44,7 @@ class Build(NamedTuple):
     variant: type[Raft] = Raft
     node: type[Node] = Node
     disk: type[VirtualDisk] = VirtualDisk
+    pre_vote: bool = False
 
 
 class VirtualCluster:
@@ -88,7 +89,7 @@ class VirtualCluster:
         loop = self._loops[server] = HostLoop(self.hosts[server])
         try:
             node = self.build.node(
-                self.build.variant(self.servers, MAX_APPEND_ENTRIES),
+                self.build.variant(self.servers, MAX_APPEND_ENTRIES, pre_vote=self.build.pre_vote),
                 self.ids[server],
                 disk,
                 VirtualTransport(self.network, self.ids[server]),
@@ -182,6 +183,7 @@ class VirtualCluster:
         """Check the watches, and crash all servers. Return the state machines of those that were up."""
         for server, watches in sorted(self._watches.items()):
             self.findings += await remaining(partial(watches.findings, f"s{server}"), self.recovery_timeout_s)
+        await remaining(self.different_indexes, self.recovery_timeout_s)  # a new server may have been promoted just now
         machines = [node.machine for _, node in sorted(self.nodes.items())]
         hashes = [hash(b"".join(machine.to_snapshot())) for machine in machines]
         if len(set(hashes)) > 1:
