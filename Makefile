@@ -2,7 +2,7 @@
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests, with all their cases: real clusters, real etcd, other implementations
 # make lint   ruff and mypy --strict
-# make bench  measure the explorers
+# make bench  measure the explorers, also against Stateright if Rust is installed
 # make docs   build the documentation as a site, in site/
 # make proto  generate the messages of the API from their .proto files
 
@@ -33,6 +33,7 @@ lint: $(VENV)/installed-dev
 
 bench: $(VENV)/installed
 	$(BIN)/python -m benchmarks.explore $(BENCH)
+	$(BIN)/python -m benchmarks.stateright
 
 docs: $(VENV)/installed-docs
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build

@@ -54,7 +54,7 @@ nav:
       - Run a cluster: run.md
       - Judge a history: judge.md
   - How to:
-      - Check a protocol of your own: protocols.md
+      - Model your protocol: protocols.md
       - Simulate a large cluster: simulate.md
       - Count failures: failures.md
       - Prove a quorum rule: quorums.md

@@ -32,6 +32,9 @@ ROOT = Path(__file__).parent.parent
 RUNS, SHORT_SECONDS = 3, 20.0
 """How often an exploration is measured that takes less than so many seconds."""
 
+COMPILED = os.environ | {"RAFTPROOF_KERNELS": "compiled"}
+"""The environment in which a search uses machine code from its start."""
+
 COLUMNS = ["model", "mode", "workers", "states", "transitions", "seconds", "states/s", "transitions/s", "bytes/state",
            "times reference"]  # fmt: skip
 
@@ -115,7 +118,7 @@ def measure(number: int, way: Way) -> Figures:
     command = [sys.executable, "-m", "benchmarks.explore", "--measure", json.dumps([number, asdict(way)])]
     runs: list[Figures] = []
     while not runs or (len(runs) < RUNS and runs[0].seconds < SHORT_SECONDS):
-        output = subprocess.run(command, cwd=ROOT, check=True, capture_output=True, text=True).stdout
+        output = subprocess.run(command, cwd=ROOT, env=COMPILED, check=True, capture_output=True, text=True).stdout
         runs.append(Figures(**json.loads(output)))
     middle = [statistics.median_low(getattr(run, name) for run in runs) for name in ("seconds", "memory")]
     return Figures(runs[0].states, runs[0].transitions, *middle)
@@ -124,6 +127,7 @@ def measure(number: int, way: Way) -> Figures:
 def rows(quick: bool) -> Iterator[list[str]]:
     """Measure everything; yield the rows of the table."""
     measure(0, ONE)  # compiles
+    measure(0, COVERING)
     for number, model in enumerate(MODELS):
         reference: Figures | None = None
         for way in () if quick and model.is_long else model.ways:

@@ -20,6 +20,9 @@ settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
 collect_ignore = [] if THOROUGH else ["abuse", "differential", "peers"]
 """Tests of many servers, real etcd and other implementations. `pytest tests/peers` runs them all the same."""
 
+# Most systems of the tests are so small that they would never reach the machine code.
+os.environ.setdefault("RAFTPROOF_KERNELS", "compiled")
+
 PATHS_GIVEN = "RAFTPROOF_TEST_PATHS_GIVEN"
 
 ROOT = Path(__file__).parent.parent

@@ -8,7 +8,6 @@ from raftcheck.explore import (
     Simulation,
     TooManyStatesError,
     VerificationError,
-    assert_holds,
     explore,
     simulate,
     state_graph,
@@ -16,6 +15,7 @@ from raftcheck.explore import (
 from raftcheck.model import (
     DEFER,
     FORBID,
+    START,
     Deliver,
     ModelError,
     Network,
@@ -28,14 +28,19 @@ from raftcheck.model import (
     System,
     always,
     always_step,
+    eventually,
+    leads_to,
+    no_deadlock,
     recoverable,
     sometimes,
 )
+from raftcheck.report import assert_holds, describe
 from raftcheck.version import __version__
 
 __all__ = [
     "DEFER",
     "FORBID",
+    "START",
     "Counterexample",
     "Deliver",
     "Faults",
@@ -57,7 +62,11 @@ __all__ = [
     "always",
     "always_step",
     "assert_holds",
+    "describe",
+    "eventually",
     "explore",
+    "leads_to",
+    "no_deadlock",
     "recoverable",
     "simulate",
     "sometimes",

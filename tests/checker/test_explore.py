@@ -23,7 +23,6 @@ from raftcheck import (
 )
 from raftcheck.explore import Progress
 from raftcheck.explore.limits import peak_memory
-from raftcheck.model import Kind, Property
 from raftcheck.report import PlainLabels, counterexample_text
 from raftcheck.report.document import counterexample_document
 
@@ -114,9 +113,9 @@ def test_a_step_property_may_explain_why_a_step_breaks_it(mode: Any) -> None:
     assert walked.explanation == "1 and then count is 2"
 
 
-def test_a_property_of_states_does_not_explain_itself() -> None:
-    with pytest.raises(ValueError, match='only predicates over="step" can explain themselves'):
-        Property("No", Kind.ALWAYS, "process", bool, explain=lambda before, input, step: "")
+def test_a_property_of_states_may_explain_itself() -> None:
+    claim = always("Close", lambda a, b: a - b < 20, "pair", view=lambda n: 10 * n, explain=lambda a, b: f"{a} and {b}")
+    assert explore(counters(), [claim]).counterexample.explanation == "20 and 0"
     found = explore(counters(), [always("Below two", lambda state: state < 2)]).counterexample
     assert found is not None
     assert found.explanation is None
@@ -149,7 +148,7 @@ def test_a_limit_makes_the_verdict_inconclusive(mode: Any, limits: dict[str, Any
     assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, named)
     assert {checked.status for checked in result.properties} == {"unknown"}
     assert result.states <= 6
-    with pytest.raises(VerificationError, match="inconclusive"):
+    with pytest.raises(VerificationError, match="INCONCLUSIVE"):
         assert_holds(result)
 
 
@@ -211,7 +210,7 @@ def test_a_scenario_limits_and_remembers() -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"mode": "quick"}, "mode must be one of covering, exact, reference"),
+        ({"mode": "quick"}, "mode must be one of covering, exact, merging, reference"),
         ({"max_states": 0}, "max_states must be at least 1"),
         ({"max_depth": -1}, "max_depth must be at least 0"),
         ({"workers": 0}, "workers at least 1"),
@@ -223,7 +222,7 @@ def test_a_scenario_limits_and_remembers() -> None:
 )
 def test_what_cannot_be_answered_is_refused(arguments: dict[str, Any], message: str) -> None:
     with pytest.raises(ModelError, match=message):
-        explore(**{"system": counters(), "properties": [], **arguments})
+        explore(**{"system": counters(), "properties": [], "mode": "covering", **arguments})
 
 
 def test_a_system_that_makes_no_sense_is_refused() -> None:

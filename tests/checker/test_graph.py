@@ -403,7 +403,7 @@ def test_attributes_in_words() -> None:
     }
     assert plain.nodes[1]["network"] == "p0 \u2192 p1: 'token'"
     assert [known for *_, known in plain.edges(data=True)][:3] == [
-        {"event": "p0 'pass on'", "pid": 0, "lost": False},
+        {"event": "p0 pass on", "pid": 0, "lost": False},
         {"event": "p1 receives 'token' from p0", "pid": 1, "lost": False},
         {"event": "p1 never gets 'token' from p0: it is lost", "pid": 1, "lost": True},
     ]

@@ -107,7 +107,7 @@ COIN = System([Coin()], summarize=lambda before, state: 0)
         (always("p", lambda state: len(state or ()) < 3), "holds", ""),
         (always("p", lambda state: len(state or ()) < 2), "holds", "'p' may be violated"),
         (always("p", lambda state: len(state or ()) < 1), "violated", "'p' may be violated"),
-        (always("p", lambda state: [True, True][len(state or ())]), "holds", "a merged state causes IndexError"),
+        (always("p", lambda state: [True, True][len(state or ())]), "holds", "'p' raised IndexError"),
         (sometimes("p", lambda state: len(state or ()) == 1), "holds", ""),
         (sometimes("p", lambda state: len(state or ()) == 2), "vacuous", "'p' may be unreachable"),
         (sometimes("p", lambda state: len(state or ()) == 3), "vacuous", ""),

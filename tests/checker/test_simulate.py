@@ -8,6 +8,8 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
+from examples.two_phase_commit import PROPERTIES as COMMIT_PROPERTIES
+from examples.two_phase_commit import two_phase_commit
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -24,8 +26,6 @@ from raftcheck.model import Property
 from tests.conftest import cases
 from tests.systems import tables
 from tests.systems.token_ring import PROPERTIES, RECOVERABLE, token_ring
-from tests.systems.two_phase_commit import PROPERTIES as COMMIT_PROPERTIES
-from tests.systems.two_phase_commit import two_phase_commit
 
 NETWORKS = st.sampled_from(list(Network)).flatmap(tables.systems)
 SEEDS = st.integers(0, 2**32)
@@ -407,8 +407,8 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: simulate(chat(2), [], seed=1.5), "seed must be"),  # type: ignore[arg-type]
         (lambda: simulate(chat(2), [], seed=1, max_seconds=-1), "max_seconds must be at least 0"),
         (lambda: simulate(chat(2), [PROPERTIES[0], PROPERTIES[0]], seed=1), "the same name"),
-        (lambda: simulate(token_ring(2, Network.ORDERED, False), [RECOVERABLE], seed=1), "is recoverable; explore"),
-        (lambda: simulate(chat(2), [recoverable("x", lambda s: True)], seed=1), "'x' is recoverable"),
+        (lambda: simulate(token_ring(2, Network.ORDERED, False), [RECOVERABLE], seed=1), "recoverable.; explore"),
+        (lambda: simulate(chat(2), [recoverable("x", lambda s: True)], seed=1), "cannot decide 'x'"),
         (lambda: Faults(loss=2), "loss is a chance, from 0 to 1, not 2"),
     ],
 )

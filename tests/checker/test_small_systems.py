@@ -1,11 +1,11 @@
 """The explorers on small systems whose states were counted by hand or by other tools."""
 
 import pytest
+from examples import two_phase_commit as commit
 
 from raftcheck import Network, explore
 from raftcheck.explore import Mode
 from tests.systems import token_ring as ring
-from tests.systems import two_phase_commit as commit
 
 EVERY_STATE: list[Mode] = ["reference", "exact"]
 MODES: list[Mode] = [*EVERY_STATE, "covering"]

@@ -222,7 +222,7 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--servers", "many"], "--servers"),
         (["check", "--mutant", "nonsense"], "there is no mutant 'nonsense'; there are: vote-for-whoever-asks-first"),
         (["check", "--property", "Nonsense"], "there is no property 'Nonsense'"),
-        (["check", "--mode", "quick"], "--mode must be one of covering, exact, reference, not 'quick'"),
+        (["check", "--mode", "quick"], "--mode must be one of covering, exact, merging, reference, not 'quick'"),
         (["check", "--mode", "covering", "--network", "ordered"], "covering mode needs a network"),
         (["check", "--network", "tcp"], "--network"),
         (["check", "--max-memory", "lots"], "expected a size such as 500M or 2G"),

@@ -2,7 +2,7 @@
 
 The output of a block is the next block of text below the same heading. A line "..." in it stands for any lines. A
 comment before a block may say that it is slow (executed when THOROUGH is set) or why it is not run. By default, only
-the README and the tutorials run: new readers start with them.
+the README and the tutorials run: new readers start with them. A block marked "continues" runs after the last one.
 """
 
 import contextlib
@@ -36,6 +36,7 @@ INSTEAD = {
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }
+CONTINUED = "<continued>"
 CLUSTER_STOP_SECONDS = 60
 
 
@@ -45,7 +46,7 @@ def examples(path: Path) -> list[re.Match[str]]:
     return [block for block in found if not (block["note"] or "").startswith(("not run:", "tested in"))]
 
 
-@pytest.mark.thorough(but=["[README]", "[check]", "[run]", "[judge]"])
+@pytest.mark.thorough(but=["[README]", "[check]", "[run]", "[judge]", "[protocols]"])
 @pytest.mark.parametrize("path", [path for path in DOCUMENTS if examples(path)], ids=lambda path: path.stem)
 def test_examples_print_what_is_shown(path: Path, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     for folder in ("tests", "examples"):
@@ -53,7 +54,7 @@ def test_examples_print_what_is_shown(path: Path, tmp_path: Path, request: pytes
     renewed = text = path.read_text(encoding="utf-8")
     with contextlib.ExitStack() as cluster:
         ports: dict[str, str] = {}
-        exports = ""
+        exports = program = ""
         for block in examples(path):
             if block["note"] == "slow" and not THOROUGH:
                 continue
@@ -66,7 +67,10 @@ def test_examples_print_what_is_shown(path: Path, tmp_path: Path, request: pytes
             if block["kind"] == "sh":
                 code = exports + code
                 exports = "".join(re.findall("^export .*\n", code, re.MULTILINE))
+            else:
+                code = program = f"{program}print(end={CONTINUED!r})\n{code}" if block["note"] == "continues" else code
             out = execute(block["kind"], code, tmp_path)
+            out = out.rpartition(CONTINUED)[2]
             shown = block["shown"]
             if shown is None or is_shown(shown, out):
                 continue

@@ -38,7 +38,8 @@ ALLOWED = {
                           "raftcheck.torture", "raftcheck.version"},
     "raftcheck.cli": {"raftcheck", "raftimpl"},
     "raftproof_pytest": {"raftcheck.model", "raftcheck.oracle"},
-    "raftcheck": {"raftcheck.model", "raftcheck.explore", "raftcheck.version"},
+    "raftcheck.linearizability": {"raftcheck.model", "raftcheck.oracle.history"},
+    "raftcheck": {"raftcheck.model", "raftcheck.explore", "raftcheck.report", "raftcheck.version"},
 }  # fmt: skip
 """Who may import what of ours; the longest matching prefix counts."""
 

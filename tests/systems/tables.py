@@ -39,14 +39,15 @@ Table = dict[tuple[int, str], Row | Deferral]
 
 
 class TableProcess:
-    def __init__(self, table: Table, processes: int) -> None:
-        self.table, self.processes = table, processes
+    def __init__(self, table: Table, processes: int, first: tuple[tuple[str, str], ...] = ()) -> None:
+        self.table, self.processes, self.first = table, processes, first
 
     def __repr__(self) -> str:
-        return f"TableProcess({self.table}, {self.processes})"
+        return f"TableProcess({self.table}, {self.processes}, {self.first})"
 
-    def initial(self, pid: int) -> Local:
-        return Local(pid, 0)
+    def initial(self, pid: int) -> Step:
+        sends = (Send(to, message) for whom, message in self.first for to in self.receivers(whom, pid, pid))
+        return Step(Local(pid, 0), tuple(sends))
 
     def inputs(self, state: Local) -> tuple[str, ...]:
         return INPUTS
@@ -136,7 +137,7 @@ def systems(draw: st.DrawFn, network: Network = Network.LOSSY_DUPLICATING) -> Sy
     processes = draw(st.sampled_from([3, 2, 3, 2, 1]))
     budget = st.builds(draw(st.sampled_from([Budget, NoticingBudget])), st.integers(0, 2), st.integers(0, 3))
     scenario = draw(st.none() | budget)
-    process = TableProcess(draw(tables), processes)
+    process = TableProcess(draw(tables), processes, draw(rows).sends if draw(st.booleans()) else ())
     return System([process] * processes, network, draw(st.booleans()), scenario, relabel)
 
 

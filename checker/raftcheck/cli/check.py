@@ -15,12 +15,11 @@ from raftcheck.explore import MODES, Mode, Progress, TooManyStatesError, explore
 from raftcheck.model import Kind, ModelError, Network, Property, System
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.failures import availability
-from raftcheck.raft.mutants import mutant_named
 from raftcheck.raft.properties import raft_properties
+from raftcheck.raft.rules import variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import dot, graphml
 from raftcheck.report.text import counted
-from raftimpl.core.raft import Raft
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
@@ -49,6 +48,7 @@ def check(
     candidates: o.CandidatesOption = None,
     cut: Annotated[str | None, o.option("Pairs of servers that cannot reach each other.", "SERVER-SERVER,...")] = None,
     mutant: o.MutantOption = None,
+    rules: o.RulesOption = None,
     only: o.OnlyOption = None,
     mode: ModeOption = None,
     symmetry: Annotated[bool, o.option("Explore states that differ only in the servers' names once.")] = True,
@@ -80,7 +80,8 @@ def check(
       raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
     """
     bounds = Bounds(**limits, candidates=o.candidates(candidates), cut=o.cut(cut))
-    variant = mutant_named(mutant).variant if mutant else Raft
+    mutant = variant_name(mutant, rules)
+    variant = variant_named(mutant)
     system, properties = raft_system(bounds, variant), raft_properties(bounds)
     if only:
         properties = tuple(chosen([*properties, availability(bounds, variant)], only))

@@ -12,8 +12,7 @@ from raftcheck.model import ModelError
 from raftcheck.raft.bounds import counted
 from raftcheck.raft.failures import MORE_TERMS, RUNS, FailureTable, explore_failures, runs_with_changes
 from raftcheck.raft.failures_report import document_of, example_lines, headline, verdict_of, wrong_cells
-from raftcheck.raft.mutants import mutant_named
-from raftimpl.core.raft import Raft
+from raftcheck.raft.rules import variant_name, variant_named
 
 EXPLANATION = f"""\
 yes   in every situation the others can elect a leader, or still have one, and commit a new write;
@@ -39,6 +38,7 @@ def failures(
     changes: Annotated[int, o.option("Membership changes before the failures.")] = 0,
     pre_vote: Annotated[bool, o.option("Servers start an election only if they would win it.")] = False,
     mutant: o.MutantOption = None,
+    rules: o.RulesOption = None,
     max_seconds: o.MaxSecondsOption = None,
     json: o.JsonOption = None,
 ) -> int:
@@ -62,7 +62,8 @@ def failures(
     max_servers = max(runs) if max_servers is None else max_servers
     if max_servers not in runs:
         raise ModelError(f"--max-servers must be from 1 to {max(runs)}, not {max_servers}")
-    variant = mutant_named(mutant).variant if mutant else Raft
+    mutant = variant_name(mutant, rules)
+    variant = variant_named(mutant)
     require_writable(json)
     with progress_on_stderr("failures") as progress:
         table = explore_failures(max_servers, variant, max_seconds, progress, runs, pre_vote)

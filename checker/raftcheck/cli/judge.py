@@ -1,5 +1,7 @@
 """`raftproof judge`: check whether the behaviour of another implementation is allowed."""
 
+import shlex
+import sys
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -22,6 +24,7 @@ from raftcheck.oracle.trace.api import FORMATS as TRACE_FORMATS
 from raftcheck.oracle.trace.api import judge_trace
 from raftcheck.oracle.trace.judge import RULES
 from raftcheck.oracle.trace.network import NETWORKS
+from raftcheck.raft.rules import variant_name, variant_options
 
 HELP = (
     "Judge another implementation: does its behaviour follow Raft?\n\n"
@@ -140,12 +143,13 @@ def trace(
     form = o.one_of("--format", format, TRACE_FORMATS)
     named = o.one_of("--network", network, NETWORKS) if network else None
     with counter_on_stderr("judge trace", "events") as progress:
-        judgement = judge_trace(file, form, named, progress, allow=rules(allow), strict=strict)
+        judgement = judge_trace(file, form, named, progress, allow=allowed_rules(allow), strict=strict)
     return report(judgement, json)
 
 
 def lockstep(
-    peer: Annotated[str, o.option("Command that starts the adapter (docs/lockstep.md).", "COMMAND")],
+    peer: Annotated[str | None, o.option("Command that starts the adapter (docs/lockstep.md).", "COMMAND")] = None,
+    rules: o.RulesOption = None,
     servers: o.ServersOption = 3,
     spares: Annotated[int, o.option("Servers that can join: with them, the members change.")] = 0,
     steps: Annotated[int, o.option("Total number of requests.")] = 2_000,
@@ -181,9 +185,12 @@ def lockstep(
       raftproof judge lockstep --peer ./adapter --servers 5 --steps 20000 --network at-most-once --save found.json
       raftproof judge lockstep --peer ./adapter --replay found.json
     """
+    peer = peer_command(peer, rules)
     require_writable(json, save)
     if replay is not None:
-        judgement = replay_lockstep(peer, replay, answer_seconds=answer_seconds, allow=rules(allow), strict=strict)
+        judgement = replay_lockstep(
+            peer, replay, answer_seconds=answer_seconds, allow=allowed_rules(allow), strict=strict
+        )
         return report(judgement, json)
     named = o.one_of("--network", network, NETWORKS) if network else None
     with counter_on_stderr("judge lockstep", "requests") as progress:
@@ -198,14 +205,21 @@ def lockstep(
             answer_seconds=answer_seconds,
             save=save,
             progress=progress,
-            allow=rules(allow),
+            allow=allowed_rules(allow),
             strict=strict,
             spares=spares,
         )
     return report(judgement, json)
 
 
-def rules(names: list[str] | None) -> tuple[str, ...]:
+def peer_command(peer: str | None, rules: str | None) -> str:
+    if (peer is None) == (rules is None):
+        raise ModelError("expected either --peer COMMAND or --rules MODULE:CLASS")
+    reference = [sys.executable, "-m", "raftcheck.oracle.lockstep.reference_peer"]
+    return shlex.join([*reference, *variant_options(variant_name(None, rules))]) if peer is None else peer
+
+
+def allowed_rules(names: list[str] | None) -> tuple[str, ...]:
     return tuple(o.one_of("--allow", name, RULES) for name in names or ())
 
 

@@ -1,5 +1,7 @@
 """The program `raftproof`: its commands and its errors."""
 
+import atexit
+import gc
 import io
 import os
 import signal
@@ -73,6 +75,10 @@ def options(version: Annotated[bool, typer.Option("--version", help="Print the v
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the program; return its exit code."""
     prepare_process(is_server=arguments is None and sys.argv[1:2] == ["serve"])
+    if arguments is None and sys.argv[1:2] == ["check"]:
+        # The process ends with its search. Collecting gigabytes of small objects first would take a minute.
+        gc.disable()
+        atexit.register(gc.freeze)
     try:
         asked = list(sys.argv[1:] if arguments is None else arguments)
         if asked[:1] == ["--version"]:

@@ -1,6 +1,7 @@
 """`raftproof mutants`: check that the checker finds the known bugs, and reports no others."""
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
 
@@ -15,6 +16,7 @@ from raftcheck.explore import Progress, Result, explore
 from raftcheck.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftcheck.raft.properties import claim_named, raft_properties
 from raftcheck.raft.refinement import NAME, refused_at
+from raftcheck.raft.rules import variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import result_document
 
@@ -56,17 +58,21 @@ class MutantRow(NamedTuple):
 def mutants(
     name: Annotated[list[str] | None, typer.Argument(metavar="NAME", help="Mutants; by default, all.")] = None,
     list_only: Annotated[bool, typer.Option("--list", help="Only list the mutants.")] = False,
+    rules: o.RulesOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
 ) -> int:
     """Check that known bugs are found in broken variants.
 
     Each harmful variant must violate the property that its row names, and the specification must refuse one of its
-    actions, or the table says why it cannot. The harmless variants must pass.
+    actions, or the table says why it cannot. The harmless variants must pass. With --rules, each mutant changes your
+    rules instead of the original ones.
 
     Exit codes: 0 every row is as expected, 1 a row is not, 2 invalid arguments, 3 interrupted.
     """
     chosen = [mutant_named(wanted) for wanted in name] if name else list(MUTANTS.values())
+    names = [str(variant_name(mutant.name, rules)) for mutant in chosen]
+    chosen = [replace(m, name=each, variant=variant_named(each)) for m, each in zip(chosen, names, strict=True)]
     if list_only:
         print_list(chosen)
         return 0

@@ -23,6 +23,7 @@ CandidatesOption = Annotated[
     str | None, option("Only this server may start an election for this term.", "TERM:SERVER,...")
 ]
 MutantOption = Annotated[str | None, option('Check this broken variant; "raftproof mutants" lists them.', "NAME")]
+RulesOption = Annotated[str | None, option("Use this subclass of Raft, such as my_rules:MyRaft.", "MODULE:CLASS")]
 OnlyOption = Annotated[list[str] | None, option("Check only this property (repeatable).", "NAME", "--property")]
 SeedOption = Annotated[int | None, option("Seed of the random choices; by default, a new one.")]
 MaxSecondsOption = Annotated[float | None, option("Stop after this time.")]

@@ -5,15 +5,18 @@ from typing import Annotated
 
 import typer
 
+from raftcheck.cli import options as o
 from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.raft import counterexample
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.labels import RaftLabels
+from raftcheck.raft.rules import split_name, variant_name, variant_text
 from raftcheck.report import counterexample_text
 
 
 def replay(
     file: Annotated[Path, typer.Argument(metavar="FILE", help="A counterexample of check, simulate or mutants.")],
+    rules: o.RulesOption = None,
 ) -> int:
     """Execute a saved counterexample again.
 
@@ -21,8 +24,8 @@ def replay(
     possible.
     """
     read = counterexample.load(file)
-    replayed = counterexample.replay(read)
-    variant = f"mutant {read.mutant}" if read.mutant else "the implementation"
+    replayed = counterexample.replay(read, rules)
+    variant = variant_text(variant_name(split_name(read.mutant)[0], rules)).removeprefix(", ") or "the implementation"
     typer.echo(f"Executed {file} on {variant}: {Bounds.from_dict(read.bounds).in_words()}.")
     if replayed.impossible is not None:
         event = read.events[replayed.impossible - 1]

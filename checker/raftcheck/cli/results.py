@@ -12,6 +12,7 @@ from raftcheck.explore import Counterexample, Result, Simulation
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.counterexample import recorded
 from raftcheck.raft.labels import RaftLabels
+from raftcheck.raft.rules import split_name, variant_options, variant_text
 from raftcheck.report import counterexample_text, itf_document, mermaid, result_document, result_text
 from raftcheck.version import __version__
 
@@ -27,9 +28,11 @@ def report(
     write_json({**result_document(result, LABELS, document), "mutant": mutant}, json)
     if json == "-":
         return
-    typer.echo(result_text(result, bounds.in_words() + (f", mutant {mutant}" if mutant else "")))
+    typer.echo(result_text(result, bounds.in_words() + variant_text(mutant)))
     if found:
-        repeat = shlex.join(["raftproof", "replay", str(saved)]) if saved else "give --save DIR for a file to replay"
+        _, rules = split_name(mutant)
+        command = ["raftproof", "replay", str(saved), *variant_options(rules)]
+        repeat = shlex.join(command) if saved else "give --save DIR for a file to replay"
         typer.echo(f"\n{counterexample_text(found, LABELS)}\n\nTo repeat it: {repeat}")
 
 

@@ -12,12 +12,11 @@ from raftcheck.cli.results import report
 from raftcheck.explore import Progress
 from raftcheck.explore import simulate as walk
 from raftcheck.raft.bounds import Bounds
-from raftcheck.raft.mutants import mutant_named
 from raftcheck.raft.properties import raft_properties
+from raftcheck.raft.rules import variant_name, variant_named, variant_text
 from raftcheck.raft.simulation import RATES, SHARES, Recorder, budgets, figures
 from raftcheck.raft.system import raft_system
 from raftcheck.version import __version__
-from raftimpl.core.raft import Raft
 
 DEFAULT_TOTAL_STEPS = 50_000
 """Steps of all walks together, unless --walks is given."""
@@ -26,6 +25,7 @@ DEFAULT_TOTAL_STEPS = 50_000
 @with_bounds({"servers": 5, "batch": 2, **dict.fromkeys(SHARES)})
 def simulate(
     mutant: o.MutantOption = None,
+    rules: o.RulesOption = None,
     only: o.OnlyOption = None,
     seed: o.SeedOption = None,
     steps: Annotated[int, o.option("Maximum number of steps in a walk.")] = 1_000,
@@ -51,14 +51,15 @@ def simulate(
       raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate --mutant truncate-always --seed 1 --save found
     """
-    variant = mutant_named(mutant).variant if mutant else Raft
+    mutant = variant_name(mutant, rules)
+    variant = variant_named(mutant)
     given = {name: limit for name, limit in limits.items() if limit is not None}
     bounds = Bounds(**{**budgets(steps), **given})
     properties = chosen(raft_properties(bounds), only)
     require_writable(json, trace)
     require_folder(save, "--save")
     seed = o.seed_of(seed)
-    source = f"raftproof {__version__} simulate, seed {seed}" + (f", mutant {mutant}" if mutant else "")
+    source = f"raftproof {__version__} simulate, seed {seed}" + variant_text(mutant)
     recorder = Recorder(bounds, variant, source) if trace else None
     with progress_on_stderr("simulate", progress_line) as progress:
         result = walk(

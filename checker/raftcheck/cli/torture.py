@@ -10,6 +10,7 @@ from raftcheck.cli import options as o
 from raftcheck.cli.output import require_folder, require_writable
 from raftcheck.cli.serve import server_modules
 from raftcheck.model import ModelError
+from raftcheck.raft.rules import variant_name
 from raftimpl.core.raft import MAX_SERVERS
 
 
@@ -23,6 +24,7 @@ def torture(
         bool, typer.Option("--simulated", help="Virtual time, disks and network, in one process.")
     ] = False,
     mutant: Annotated[str | None, o.option('Test this broken variant ("list" lists them).', "NAME")] = None,
+    rules: o.RulesOption = None,
     runs: Annotated[
         int | None, o.option("Number of runs. By default 1; with --simulated, as many as fit in the time.")
     ] = None,
@@ -41,7 +43,8 @@ def torture(
 
     With --simulated, complete servers run on virtual disks and a virtual network. A run takes about half a second, and
     includes lost, repeated and reordered messages, crashes during a sync, and wrong clocks. The same seed gives the
-    same run, to the byte. A run that finds a violation is repeated with as few of its first faults as possible.
+    same run, to the byte. A run that finds a violation is repeated with as few of its first faults as possible. Half of
+    the seeds use PreVote.
 
     After the last fault the cluster must recover completely. The files of a run with findings are kept for raftproof
     judge.
@@ -68,4 +71,5 @@ def torture(
     server_modules("server")
     from raftcheck.cli.torture_runs import torture_and_report  # needs the extra `server`
 
+    mutant = variant_name(mutant, rules)
     return torture_and_report(seconds, o.seed_of(seed), servers, simulated, mutant, runs, faults, keep, json)

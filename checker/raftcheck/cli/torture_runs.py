@@ -15,6 +15,7 @@ from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.cli.output import progress_on_stderr, require_folder, temporary_folder, write_document
 from raftcheck.explore import Progress
 from raftcheck.model import ModelError
+from raftcheck.raft.rules import variant_text
 from raftcheck.torture.mutants import MUTANTS, mutant_named
 from raftcheck.torture.report import document_of, text_of, verdict_of
 from raftcheck.torture.runs import Plan, TortureRun, torture, with_fewest_faults
@@ -47,7 +48,7 @@ def torture_and_report(
     done = list(all_runs(plan, runs, seconds, keep))
     spent = time.monotonic() - started
     what = f"{servers} servers, {'simulated' if simulated else 'real processes'}"
-    what += f", mutant {mutant}" if mutant else ""
+    what += variant_text(mutant)
     write_document("torture", document_of(done, what, spent), json)
     if json != "-":
         typer.echo(text_of(done, what, spent))

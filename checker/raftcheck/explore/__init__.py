@@ -1,6 +1,6 @@
 """Engines that explore every behaviour of a system. No engine knows Raft."""
 
-from raftcheck.explore.api import MODES, Mode, assert_holds, explore
+from raftcheck.explore.api import MODES, Mode, explore
 from raftcheck.explore.choosing import Faults
 from raftcheck.explore.graph import TooManyStatesError, state_graph
 from raftcheck.explore.result import (
@@ -30,7 +30,6 @@ __all__ = [
     "TooManyStatesError",
     "Verdict",
     "VerificationError",
-    "assert_holds",
     "explore",
     "simulate",
     "state_graph",

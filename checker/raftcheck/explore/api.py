@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
 from raftcheck.explore.determinism import verify_deterministic
 from raftcheck.explore.limits import LimitError, Limits, peak_memory
+from raftcheck.explore.liveness import Behaviours
 from raftcheck.explore.monitor import require_distinct_names
 from raftcheck.explore.reference import ReferenceSearch
-from raftcheck.explore.result import Counterexample, Progress, PropertyResult, Result, Verdict, VerificationError
+from raftcheck.explore.result import Counterexample, Progress, PropertyResult, Result, Verdict
 from raftcheck.explore.shorten import explained
-from raftcheck.model import ModelError, Property, System
+from raftcheck.model import Kind, ModelError, Network, Property, System
 
 if TYPE_CHECKING:
     from raftcheck.explore.covering import CoveringSearch
@@ -27,7 +28,7 @@ def explore(
     system: System,
     properties: Sequence[Property],
     *,
-    mode: Mode = "covering",
+    mode: Mode | None = None,
     symmetry: bool = True,
     max_states: int | None = None,
     max_depth: int | None = None,
@@ -40,14 +41,14 @@ def explore(
     """Explore every behaviour of a system and check the properties.
 
     - Mode "covering" keeps only maximal networks, which is exact for safety on LOSSY_DUPLICATING networks.
-    - Mode "exact" visits every state, finds shortest counterexamples and decides `recoverable`.
+    - Mode "exact" visits every state, finds shortest counterexamples and decides all kinds of properties.
     - Mode "reference" does the same in the simplest way, without compiled code and symmetry.
     - Mode "merging" explores states with equal summaries as one (`System.summarize`), and reaches furthest. If a merged
       state violates a property, mode "covering" decides; the result names the mode that decided.
 
-    The first two run compiled code, which is compiled on the first run on a machine, on `workers` threads (default: one
-    per core). If `symmetry` is set and the system has a `relabel`, they explore states that differ only in process
-    names once.
+    The default is "covering" where it applies, otherwise "exact". For large systems, these two run compiled code on
+    `workers` threads (default: one per core). If `symmetry` is set and the system has a `relabel`, states that differ
+    only in process names are explored once.
 
     For the limits, see `raftcheck.explore.limits`. `progress` is called a few times a second. `bounds` describes the
     model's own limits; it is copied to the result.
@@ -56,41 +57,58 @@ def explore(
     `raftcheck.explore.determinism`). Ctrl-C and lack of memory end the exploration with the verdict "inconclusive" and
     the figures reached.
     """
-    if mode not in MODES:
-        raise ModelError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise ModelError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = tuple(properties)
     require_distinct_names(properties)
     limits = Limits(max_states, max_depth, max_seconds, max_memory)
-    search: Search
-    merging = None
-    if mode == "merging":
-        from raftcheck.explore.merging import MergingSearch
-
-        search = MergingSearch(system, properties, limits, progress, symmetry)
-        with without_garbage_collection():
-            _run(search)
-        if search.limit or not search.undecided:
-            return _result(search, mode, bounds or {})
-        search.watch.note(f"{search.undecided}: exploring again in covering mode")
-        mode, merging = "covering", search.watch
-    if mode == "reference":
-        search = ReferenceSearch(system, properties, limits, progress)
-    elif mode == "covering":
-        from raftcheck.explore.covering import CoveringSearch  # importing compiled code is slow
-
-        search = CoveringSearch(system, properties, limits, progress, symmetry, workers)
-    else:
-        from raftcheck.explore.recovery import CompleteSearch
-
-        search = CompleteSearch(system, properties, limits, progress, symmetry, workers)
-    if merging:
-        search.watch.continue_from(merging)
-        gc.collect()  # the tables of the first search
+    can_cover = system.network is Network.LOSSY_DUPLICATING and not any(p.kind.needs_all_states for p in properties)
+    mode = mode or ("covering" if can_cover else "exact")
+    if mode not in MODES:
+        raise ModelError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
+    arguments = system, properties, limits, progress, symmetry, workers
+    search = _new_search(mode, *arguments)
     with without_garbage_collection():
         _run(search)
+        if not search.limit and (reason := getattr(search, "undecided", None)):
+            watch, mode = search.watch, "covering"
+            watch.note(f"{reason}: exploring again in covering mode")
+            search = _new_search(mode, *arguments)
+            search.watch.continue_from(watch)
+            gc.collect()  # the tables of the first search
+            _run(search)
     return _result(search, mode, bounds or {})
+
+
+def _new_search(
+    mode: Mode,
+    system: System,
+    properties: Sequence[Property],
+    limits: Limits,
+    progress: Callable[[Progress], None] | None,
+    symmetry: bool,
+    workers: int | None,
+) -> Search:
+    if mode == "reference":
+        return ReferenceSearch(system, properties, limits, progress)
+    from raftcheck.explore.covering import CoveringSearch  # a server must not load numpy
+    from raftcheck.explore.merging import MergingSearch
+    from raftcheck.explore.recovery import CompleteSearch
+
+    if mode == "merging":
+        return MergingSearch(system, properties, limits, progress, symmetry)
+    compiled = CoveringSearch if mode == "covering" else CompleteSearch
+    return compiled(system, properties, limits, progress, symmetry, workers)
+
+
+def _check_behaviours(search: Search) -> None:
+    """Decide deadlock and liveness, after a search has found nothing else."""
+    kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if search.stuck else (Kind.LIVENESS,)
+    claims = [claim for claim in search.monitor.properties if claim.kind in kinds]
+    if claims and search.visited_all and not (search.limit or search.counterexample):
+        search.watch.round += 1
+        behaviours = Behaviours(search.semantics, search.watch)
+        search.counterexample = next(filter(None, map(behaviours.violation, claims)), None)
 
 
 def _run(search: Search) -> None:
@@ -101,6 +119,7 @@ def _run(search: Search) -> None:
     try:
         try:
             search.run()
+            _check_behaviours(search)
         except Exception as error:
             if not isinstance(error, LimitError | MemoryError):
                 verify_deterministic(search.semantics, search.answers())
@@ -150,6 +169,8 @@ def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
         properties=properties,
         counterexample=found,
         bounds=bounds,
+        stuck=search.stuck if complete else None,
+        warning=search.growth.warning if search.growth else None,
     )
 
 
@@ -159,12 +180,3 @@ def _verdict(found: Counterexample | None, complete: bool, properties: tuple[Pro
     if not complete:
         return "inconclusive"
     return "vacuous" if any(checked.status == "missing" for checked in properties) else "holds"
-
-
-def assert_holds(result: Result) -> None:
-    """Raise VerificationError unless the verdict is "holds". For use in your own tests."""
-    if result.verdict != "holds":
-        faults = [f"{p.name}: {p.status}" for p in result.properties if p.status != "holds"]
-        raise VerificationError(
-            f"{result.verdict} after {result.states} states (limit: {result.limit}); {'; '.join(faults)}"
-        )

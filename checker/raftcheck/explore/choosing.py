@@ -139,6 +139,7 @@ class Chooser:
         self._rates: dict[Value, float] = {}
         self._kinds = Kinds(run.semantics)
         self._mail = Mail(system.network)
+        self._mail.send(run.semantics.initial_messages, self._dice)
         self._loses_by_event = may_lose(system)
         self._loses_in_silence = system.network is Network.LOSSY_DUPLICATING
         self._group: list[bool] | None = None

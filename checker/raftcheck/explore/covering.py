@@ -15,13 +15,14 @@ from raftcheck.explore.kernels import covering as kernels
 from raftcheck.explore.kernels.covering import SHARDS
 from raftcheck.explore.kernels.rows import WORD
 from raftcheck.explore.kernels.tables import Questions
+from raftcheck.explore.limits import LimitError
 from raftcheck.explore.relevance import Effects, Relevance
 from raftcheck.explore.result import Event
-from raftcheck.explore.search import CHUNKS, Chunk, CompiledSearch, compilation_announced
+from raftcheck.explore.search import CHUNKS, Chunk, CompiledSearch
 from raftcheck.explore.shorten import saturate
 from raftcheck.explore.symmetry import Permutation, compose, inverse
 from raftcheck.explore.tables import BrokenStepError
-from raftcheck.model import Kind, ModelError, Network, Property, System, Value
+from raftcheck.model import ModelError, Network, Property, System, Value
 
 CHUNK = 512
 """States per chunk."""
@@ -29,6 +30,9 @@ CHUNK = 512
 FIRST_GUESS_AT = 256
 GUESS_AGAIN = 4
 """Guess relevance first at this many kept states, then at every growth by this factor."""
+
+MAX_QUICK_ATTEMPTS, MAX_ATTEMPTS = 100, 10_000
+"""Rounds of questions about one batch, after which the limits are checked, and after which the search gives up."""
 
 NOWHERE = -1
 
@@ -139,6 +143,8 @@ def scratch(processes: int, words: int) -> kernels.Work:
 class CoveringSearch(CompiledSearch):
     """One covering search. Read the results from its fields after `run`."""
 
+    mode = "covering"
+
     def _prepare(self, system: System) -> None:
         refuse_unless_valid(system, self.monitor.properties, "covering")
         self.rounds = 0
@@ -169,16 +175,9 @@ class CoveringSearch(CompiledSearch):
         """Yield the process states and ghost of each combination; with symmetry, one per orbit."""
         return map(self.tables.combination, self.combinations.rows)
 
-    def run(self) -> None:
-        """Explore until everything is covered, a property is violated, or a limit is reached.
-
-        After KeyboardInterrupt or MemoryError, the results so far can still be read.
-        """
-        try:
-            while not (self.visited_all or self.limit or self.counterexample):
-                self._explore_round()
-        finally:
-            self._threads.close()
+    def _search(self) -> None:
+        while not (self.visited_all or self.limit or self.counterexample):
+            self._explore_round()
 
     # One round
 
@@ -186,7 +185,7 @@ class CoveringSearch(CompiledSearch):
         self._shards = [Antichains(self._processes, self._words, self.watch.afford) for _ in range(SHARDS)]
         self._outputs = [self._new_output(CHUNK * 16) for _ in range(CHUNKS)]
         self._level = [0] * SHARDS
-        self.transitions = self.depth = 0
+        self.transitions = self.depth = self.stuck = 0
 
     def _explore_round(self) -> None:
         """Explore everything once; in the first round, renew the guess as the search grows."""
@@ -195,8 +194,7 @@ class CoveringSearch(CompiledSearch):
         if self._relevance.is_stale():
             self._relevance.refresh(self._words)
         guess_at, has_guessed_meanwhile = FIRST_GUESS_AT, False
-        with compilation_announced(self.watch):
-            self._begin()
+        self._begin()
         for self.depth in count():
             frontier = self._next_level()
             if self.counterexample or not frontier:
@@ -221,10 +219,13 @@ class CoveringSearch(CompiledSearch):
         )
 
     def _begin(self) -> None:
+        combination, messages = self._initial_combination(), self._initial_messages()
+        bits = self._model().mail.bits[messages]
         output = self._outputs[0]
-        output.combinations[0] = self._initial_combination()
-        output.networks[0] = 0
-        output.parents[0], output.counts[0] = NOWHERE, 1
+        output.combinations[0], output.networks[0] = combination, 0
+        for bit in bits.tolist():
+            output.networks[0, bit // WORD] |= np.uint64(1 << bit % WORD)
+        output.sources[0], output.counts[0] = NOWHERE, 1
         self.tables.depth = 0
         self._absorb([output])
 
@@ -276,10 +277,21 @@ class CoveringSearch(CompiledSearch):
             shards = output.combinations[: output.counts[0]] % SHARDS
             for shard in range(SHARDS):
                 todo[shard][number] = np.flatnonzero(shards == shard)
-        while any(len(rows) for own in todo for rows in own) and not self.counterexample:
+        for attempt in count(1):
+            if self.counterexample or not any(len(rows) for own in todo for rows in own):
+                break
+            self._compilation.advance()
+            if attempt > MAX_QUICK_ATTEMPTS:
+                self._limit_replies(attempt)
             todo = self._absorb_rows(outputs, todo)
         if not self.counterexample:
             self._judge_new()
+
+    def _limit_replies(self, attempt: int) -> None:
+        """Check the limits while processes answer each other with new messages, perhaps for ever. Raises LimitError."""
+        self.watch.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
+        if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
+            raise LimitError("messages still growing in one combination of process states: bound your resends")
 
     def _absorb_rows(self, outputs: list[kernels.Output], todo: list[list[Array]]) -> list[list[Array]]:
         """Absorb rows, given by shard and output; answer questions and return the rows to retry."""
@@ -348,7 +360,7 @@ class CoveringSearch(CompiledSearch):
     def _row_places(self, todo: list[list[Array]]) -> Iterator[Place]:
         for own in todo:
             for output, rows in zip(self._outputs, own, strict=False):
-                columns = output.combinations, output.parents, output.steps, output.renamings
+                columns = output.combinations, output.sources, output.steps, output.renamings
                 for row in rows:
                     yield Place(*(int(column[row]) for column in columns))
 
@@ -389,5 +401,5 @@ def refuse_unless_valid(system: System, properties: Sequence[Property], mode: st
             f'{mode} mode needs a network whose messages never go away, not {system.network.value}; use mode="exact"'
         )
     for checked in properties:
-        if checked.kind is Kind.RECOVERABLE:
-            raise ModelError(f'{mode} mode cannot tell whether {checked.name!r} is recoverable; use mode="exact"')
+        if checked.kind.needs_all_states:
+            raise ModelError(f'{mode} mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="exact"')

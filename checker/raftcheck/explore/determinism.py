@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from msgspec import Struct, structs
 
-from raftcheck.explore.semantics import Semantics, describe, execute_inputs, execute_step, ghost_after
+from raftcheck.explore.semantics import Semantics, describe, execute_inputs, execute_start, execute_step, ghost_after
 from raftcheck.explore.symmetry import comparable
 from raftcheck.model import ModelError, Step, Value
 
@@ -75,12 +75,14 @@ class Repetition:
     def verify(self, answers: Answers) -> None:
         # Last process first: a process object that several pids share must not remember the last pid.
         for pid, process in reversed([*enumerate(self._system.processes)]):
-            first, again = self._semantics.initial().processes[pid], process.initial(pid)
-            if first != again:
+            first, again = self._semantics.starts[pid], execute_start(process, pid)
+            if not self._is_same(first, again):
                 raise ModelError(
-                    f"process {pid} starts in {first!r} at the first call, in {again!r} at the second: {REMEDY}"
+                    f"process {pid} starts in {text_of(first)} at the first call, in {text_of(again)} at the second: "
+                    f"{REMEDY}"
                 )
-            self._require_one_type(again)
+            for value in (again.state, *(send.message for send in again.sends)):
+                self._require_one_type(value)
         for pid, before, input in reversed(answers.steps):
             self.verify_result(pid, before, input, self._semantics.step(pid, before, input))
         for pid, state in reversed(answers.inputs):

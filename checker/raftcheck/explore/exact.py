@@ -14,13 +14,14 @@ from typing import NamedTuple
 import numpy as np
 
 from raftcheck.explore.columns import Array, IntegerMap, questions
+from raftcheck.explore.compilation import interpreting
 from raftcheck.explore.kernels import exact as kernels
 from raftcheck.explore.kernels import inboxes as inbox_kernels
 from raftcheck.explore.kernels.rows import EMPTY, fill_slots
 from raftcheck.explore.kernels.tables import CHANGE, OPTIONS, Questions
 from raftcheck.explore.networks import NETWORKS, Contents, after_send
 from raftcheck.explore.result import Event, GlobalState
-from raftcheck.explore.search import CHUNKS, Chunk, CompiledSearch, compilation_announced
+from raftcheck.explore.search import CHUNKS, Chunk, CompiledSearch
 from raftcheck.explore.semantics import may_lose
 from raftcheck.explore.tables import BrokenStepError, Tables
 from raftcheck.model import Network, System
@@ -77,6 +78,11 @@ class ShardTables:
 
     def combination_numbers(self) -> Array:
         return self._states[: self.states] >> 32
+
+    def messages(self, first: int, inbox_lengths: Array) -> Array:
+        """Return the number of messages in each state from `first` on."""
+        counts: Array = inbox_lengths[self._networks[self._states[first : self.states] & 0xFFFFFFFF]].sum(axis=1)
+        return counts
 
     def index(self) -> Array:
         """Return the number of the state in each slot, for `find`."""
@@ -180,6 +186,17 @@ class NetworkTables:
         self._operations.count = operations
         self._operations.reserve()
 
+    def inboxes(self, messages: Iterable[int]) -> Array:
+        """Return the inbox of each process after these messages were sent."""
+        inboxes = np.zeros(len(self._tables.semantics.system.processes), np.int32)
+        for message in messages:
+            to = self._tables.receivers.array[message]
+            with interpreting():
+                key = inbox_kernels.operation(inboxes[to], message, inbox_kernels.ADD)
+                self._answer(np.array([key]))
+                inboxes[to] = self._operations[key]
+        return inboxes
+
     def contents(self, inboxes: Iterable[int]) -> Contents:
         envelopes = [
             self._tables.messages.values[message]
@@ -223,6 +240,8 @@ class Options:
 class ExactSearch(CompiledSearch):
     """One exact search. Read the results from its fields after `run`."""
 
+    mode = "exact"
+
     def _prepare(self, system: System) -> None:
         self._networks = NetworkTables(system.network, self.tables)
         self._options = Options(may_lose(system), self.tables, self._networks)
@@ -244,13 +263,8 @@ class ExactSearch(CompiledSearch):
     def all_states(self) -> int:
         return sum(shard.orbits for shard in self.shards)
 
-    def run(self) -> None:
-        """Explore until everything is visited, a property is violated, or a limit is reached.
-
-        After KeyboardInterrupt or MemoryError, the results so far can still be read.
-        """
-        with compilation_announced(self.watch):
-            self._begin()
+    def _search(self) -> None:
+        self._begin()
         if not self._judge_new():
             self._explore_levels()
 
@@ -264,6 +278,7 @@ class ExactSearch(CompiledSearch):
             self.depth = len(self.levels) - 2
             # Sorted states use the processor's cache better.
             self._threads.each(range(SHARDS), lambda number: self.shards[number].sort(self.levels[-2][number]))
+            self.growth.on_level(self.local_tuples, self.states, self.depth, self._path_to_fullest)
             for batch in batches(first, self.levels[-1]):
                 self._expand_batch(batch)
                 if self.counterexample is None:
@@ -274,11 +289,18 @@ class ExactSearch(CompiledSearch):
         self.visited_all = True
 
     def _begin(self) -> None:
-        """Add the initial state, and expand it once to compile all kernels."""
-        kernels.write_initial(self._initial_combination(), len(self.symmetry.permutations), self._outputs[0])
+        combination, inboxes = self._initial_combination(), self._networks.inboxes(self._initial_messages())
+        kernels.write_initial(combination, inboxes, len(self.symmetry.permutations), self._outputs[0])
         self._absorb(self._outputs[:1])
-        own = next(number for number, shard in enumerate(self.shards) if shard.states)
-        self.expand([Chunk(own, np.arange(1))])
+
+    def _path_to_fullest(self) -> list[Event]:
+        """Return the path to a state of the last level that has the most messages."""
+        level = len(self.levels) - 2
+        sizes = [
+            s.messages(first, self._networks.lengths) for s, first in zip(self.shards, self.levels[level], strict=True)
+        ]
+        shard = max(range(SHARDS), key=lambda number: sizes[number].max(initial=-1))
+        return self.path_to(Found(shard, self.levels[level][shard] + int(sizes[shard].argmax())), level)[0]
 
     def after_loss(self) -> "ExactSearch":
         """Return a search of all behaviours after the loss of all messages in any visited state.
@@ -299,7 +321,7 @@ class ExactSearch(CompiledSearch):
         ties = self.combinations.ties
         for first in range(0, len(ties), len(output.rows)):
             count = min(len(ties) - first, len(output.rows))
-            kernels.write_initial(first, orbit, output)
+            kernels.write_initial(first, self._networks.inboxes([]), orbit, output)
             output.rows[:count] = output.rows[0]
             output.rows[:count, self._processes] = np.arange(first, first + count)
             output.rows[:count, self._processes + 2] = ties[first : first + count]

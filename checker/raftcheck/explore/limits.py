@@ -5,7 +5,8 @@ import os
 import resource
 import sys
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 from raftcheck.explore.result import Progress
@@ -40,7 +41,7 @@ class Limits:
     """Limits of an exploration; None is no limit.
 
     `max_states` distinct states, `max_depth` steps from the initial state, `max_seconds`, `max_memory` bytes (of the
-    whole Python process).
+    whole Python process). Seconds do not count before the explorer is compiled.
     """
 
     max_states: int | None = None
@@ -63,6 +64,27 @@ class MemoryLimitError(LimitError, MemoryError):
     """Raised instead of allocating memory beyond `max_memory`."""
 
 
+class SearchClock:
+    """A clock that stands still while this process compiles or loads machine code."""
+
+    def __init__(self) -> None:
+        self._stopped_s = 0.0
+
+    def now(self) -> float:
+        return time.monotonic() - self._stopped_s
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        before = self.now()
+        try:
+            yield
+        finally:
+            self._stopped_s = time.monotonic() - before
+
+
+SEARCH_CLOCK = SearchClock()
+
+
 class Watch:
     """Checks time and memory regularly, and reports progress."""
 
@@ -71,19 +93,32 @@ class Watch:
         self._progress = progress
         self._start = time.monotonic()
         self._reported = self._start
+        self._counted_from = SEARCH_CLOCK.now()
+        self._paused_at: float | None = None
         self.round = 1
 
     def continue_from(self, earlier: "Watch") -> None:
         """Count the time of an earlier search too."""
-        self._start = earlier._start
+        self._start, self._counted_from = earlier._start, earlier._counted_from
+
+    def pause(self) -> None:
+        """Stop counting time for `max_seconds`."""
+        self._paused_at = SEARCH_CLOCK.now()
+
+    def resume(self) -> None:
+        if self._paused_at is not None:
+            self._counted_from += SEARCH_CLOCK.now() - self._paused_at
+            self._paused_at = None
 
     @property
     def seconds(self) -> float:
         return time.monotonic() - self._start
 
-    def note(self, text: str) -> None:
+    def note(self, text: str) -> bool:
+        """Report a slow task; return whether anybody gets reports."""
         if self._progress:
             self._progress(Progress(0, 0, 0, 0, self.seconds, text))
+        return self._progress is not None
 
     def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> str | None:
         """Report progress if it is due; return the limit that is reached, if any."""
@@ -93,7 +128,8 @@ class Watch:
             self._progress(Progress(states, transitions, depth, frontier, now - self._start, round=self.round))
         if limits.max_states is not None and states > limits.max_states:
             return f"max_states={limits.max_states}"
-        if limits.max_seconds is not None and now - self._start >= limits.max_seconds:
+        counted_s = (self._paused_at or SEARCH_CLOCK.now()) - self._counted_from
+        if limits.max_seconds is not None and counted_s >= limits.max_seconds:
             return f"max_seconds={limits.max_seconds:g}"
         if limits.max_memory is not None and used_memory() >= limits.max_memory:
             return f"max_memory={limits.max_memory}"

@@ -19,13 +19,14 @@ from typing import Any, NamedTuple
 
 from raftcheck.explore.choosing import Faults
 from raftcheck.explore.columns import Column, Interner
+from raftcheck.explore.compilation import interpreting
 from raftcheck.explore.covering import refuse_unless_valid
 from raftcheck.explore.determinism import Answers
 from raftcheck.explore.judging import PropertyJudge
 from raftcheck.explore.kernels.tables import DISABLED, NOTICE
 from raftcheck.explore.limits import LimitError, Limits, Watch
 from raftcheck.explore.monitor import Monitor
-from raftcheck.explore.result import Progress
+from raftcheck.explore.result import Counterexample, Progress
 from raftcheck.explore.running import MAX_CACHED
 from raftcheck.explore.semantics import Semantics, describe
 from raftcheck.explore.simulate import Walk
@@ -82,7 +83,7 @@ class LocalSearch:
         self._equal_effects: dict[Value, Effect] = {}
         self.exits, self.summary_after = cache(self._explore), cache(self._number_summary)
         self._effects, self._outcome = cache(self._open), cache(self._take)
-        self._ghost_after, self._by_receiver = cache(self._observe), cache(self._split)
+        self._ghost_after, self.by_receiver = cache(self._observe), cache(self._split)
 
     def _explore(self, summary: int, ghost: int, nodes: int, inbox: int) -> list[Exit]:
         """Return the results of all steps; first that of the steps that change neither summary nor ghost."""
@@ -104,7 +105,7 @@ class LocalSearch:
                     targets.add(node if target is None else target)
                     sent.update(sends)
         return [
-            Exit(*key, self.node_sets.of(targets), self._by_receiver(self.inboxes.of(sent)))
+            Exit(*key, self.node_sets.of(targets), self.by_receiver(self.inboxes.of(sent)))
             for key, (targets, sent) in results.items()
         ]
 
@@ -179,7 +180,8 @@ class MergedJudge:
 class MergingSearch:
     """One merging search. Read the results from its fields after `run`; `undecided` says why there is no verdict."""
 
-    counterexample = all_states = local_tuples = None
+    counterexample: Counterexample | None = None
+    all_states = local_tuples = stuck = growth = None
 
     def __init__(
         self,
@@ -230,7 +232,8 @@ class MergingSearch:
         """Explore until no merged state grows, then find the witnesses. Raises LimitError."""
         self._begin()
         try:
-            self._explore()
+            with interpreting():  # the tables use a few small kernels
+                self._explore()
         except BrokenStepError as error:
             self.undecided = f"{error.name!r} may be violated"
         except (LimitError, MemoryError):
@@ -246,7 +249,8 @@ class MergingSearch:
         self.symmetry.verify_initial(initial)
         nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
         summaries, sets = [local.summary_after(None, n) for n in nodes], [local.node_sets.of([n]) for n in nodes]
-        self._merge(self.tables.ghost(initial.ghost), summaries, sets, [local.inboxes.of([])] * len(nodes))
+        sent = local.inboxes.of(set(map(self.tables.message, self.semantics.initial_messages)))
+        self._merge(self.tables.ghost(initial.ghost), summaries, sets, list(local.by_receiver(sent)))
 
     def _explore(self) -> None:
         while self._grown:

@@ -82,6 +82,11 @@ class Monitor:
         return next((e.property.name for e in self._always_step if not e.property.predicate(before, input, step)), None)
 
     @property
+    def combinations(self) -> int:
+        """Number of judged combinations of process states and ghost."""
+        return len(self._judged_states)
+
+    @property
     def state_properties(self) -> list[Property]:
         """The properties of states that are still to be judged: claims, then missing witnesses."""
         return [evaluator.property for evaluator in (*self._always, *self._missing)]
@@ -122,7 +127,7 @@ class Monitor:
             return PropertyResult(checked.name, checked.kind, "violated", checked.source)
         if depth is not None:
             return PropertyResult(checked.name, checked.kind, "holds", checked.source, depth)
-        if not complete or (violated and checked.kind is Kind.RECOVERABLE):
+        if not complete or (violated and checked.kind.needs_all_states):
             return PropertyResult(checked.name, checked.kind, "unknown", checked.source)
         if checked.kind is Kind.SOMETIMES:
             return PropertyResult(checked.name, checked.kind, "missing", checked.source)
@@ -130,6 +135,9 @@ class Monitor:
 
 
 def require_distinct_names(properties: Sequence[Property]) -> None:
+    for checked in properties:
+        if not isinstance(checked, Property):
+            raise ModelError(f"invalid property {checked!r}: expected one such as always(name, predicate)")
     names = [checked.name for checked in properties]
     if len(set(names)) != len(names):
         raise ModelError(f"two properties have the same name: {', '.join(sorted(names))}")

@@ -80,6 +80,13 @@ NETWORKS: dict[Network, NetworkClass] = {
 }
 
 
+def size(network: Network, contents: Contents) -> int:
+    """Return the number of messages in flight."""
+    if network is Network.LOSSY_DUPLICATING:
+        return len(contents)
+    return sum(held if network is Network.UNORDERED else len(held) for _, held in contents)
+
+
 def deliverable(network: NetworkClass, contents: Contents) -> Iterable[Envelope]:
     return contents if network is SetNetwork else network(contents).deliverable()
 

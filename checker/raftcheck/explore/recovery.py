@@ -26,8 +26,8 @@ class Incoming(NamedTuple):
 class CompleteSearch(ExactSearch):
     """An exact search that also decides `recoverable` once it has visited everything."""
 
-    def run(self) -> None:
-        super().run()
+    def _search(self) -> None:
+        super()._search()
         check_recoverable(self)
 
 
@@ -49,7 +49,7 @@ def check_recoverable(search: ExactSearch) -> None:
         trap = nearest(search, of_states(search, recovers(future, marked)) if loses_all else marked)
         if trap is not None:
             found = counterexample(search.semantics, evaluator.property.name, search.path_to(*trap)[0])
-            search.counterexample = trapped(found, network)
+            search.counterexample = trapped(found, network, bool(has.any()))
             return
 
 

@@ -4,11 +4,14 @@ Every other engine is tested against it. The first violation found has a shortes
 """
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import pairwise
 
 from raftcheck.explore.determinism import Answers, remembered
+from raftcheck.explore.growth import GrowthDetector
 from raftcheck.explore.limits import Limits, Watch
 from raftcheck.explore.monitor import Evaluator, Monitor
+from raftcheck.explore.networks import size
 from raftcheck.explore.result import Counterexample, Event, GlobalState, Progress
 from raftcheck.explore.semantics import Semantics, Successor
 from raftcheck.explore.shorten import counterexample, trapped
@@ -33,7 +36,8 @@ class ReferenceSearch:
         self.limits = limits
         self.watch = Watch(limits, progress)
         self.parents: dict[GlobalState, GlobalState | None] = {}
-        self.transitions = 0
+        self.growth = GrowthDetector(self.semantics, limits)
+        self.transitions = self.stuck = 0
         self.depth = 0
         self.limit: str | None = None
         self.visited_all = False
@@ -82,6 +86,9 @@ class ReferenceSearch:
                 self.limit = f"max_depth={depth}"
                 return
             self.depth, depth = depth, depth + 1
+            self.growth.on_level(
+                self.monitor.combinations, self.states, depth, partial(self._path_to_fullest, frontier)
+            )
             reached: list[GlobalState] = []
             for position, state in enumerate(frontier):
                 if position % WATCH_EVERY == 0:
@@ -89,7 +96,9 @@ class ReferenceSearch:
                     self.limit = self.watch.limit_reached(len(self.parents), self.transitions, depth, waiting)
                 if self._is_over():
                     return
+                before = self.transitions
                 self._expand(state, depth, reached)
+                self.stuck += self.transitions == before
             frontier = reached
 
     def _expand(self, state: GlobalState, depth: int, reached: list[GlobalState]) -> None:
@@ -131,7 +140,8 @@ class ReferenceSearch:
             trap = self._trap(evaluator, predecessors)
             if trap is not None and self.limit is None:
                 found = self._path_to(trap, evaluator.property.name)
-                self.counterexample = trapped(found, self.semantics.system.network)
+                has_goal = any(map(evaluator.is_true_somewhere, self.parents))
+                self.counterexample = trapped(found, self.semantics.system.network, has_goal)
                 return
 
     def _after_loss(self, state: GlobalState) -> GlobalState:
@@ -172,6 +182,10 @@ class ReferenceSearch:
                     can_reach.add(before)
                     unexplored.append(before)
         return next((state for state in self.parents if self._after_loss(state) not in can_reach), None)
+
+    def _path_to_fullest(self, states: list[GlobalState]) -> list[Event]:
+        fullest = max(states, key=lambda state: size(self.semantics.system.network, state.network))
+        return list(self._path_to(fullest, "").events)
 
     def _path_to(self, last: GlobalState, name: str, *final: Event) -> Counterexample:
         """Return the path by which `last` was first reached, followed by `final`."""

@@ -110,7 +110,7 @@ class Effects:
         try:
             is_remarkable = self._is_remarkable(row, message, step)
             notice = self._scenario.notice(pid, before, input, step) if self._scenario else None
-        except (MemoryError, ModelError):
+        except MemoryError:
             raise
         except Exception:
             is_remarkable = True

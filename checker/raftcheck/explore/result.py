@@ -43,6 +43,8 @@ class Counterexample:
     `states` has one item more than `events`; `steps` holds the step of each event (None for a loss). If the last step
     raised, there is no state after it, and `error` describes the exception. `explanation` is the property's own
     explanation of the violation, if it has one.
+
+    A violation of liveness is a lasso: `events[loop_start:]` repeat for ever. If there are none, the last state stays.
     """
 
     violated: str
@@ -51,6 +53,7 @@ class Counterexample:
     steps: tuple[Step | None, ...]
     error: str | None = None
     explanation: str | None = None
+    loop_start: int | None = None
 
     @property
     def length(self) -> int:
@@ -108,6 +111,8 @@ class Result:
     - `bounds`: the model's own limits.
     - `loses_messages`: whether the network may lose messages. If so, `recoverable` goals are reachable from every state
       even if all messages are lost there.
+    - `stuck`: visited states in which no process can do anything; None in mode "merging", or if not `complete`.
+    - `warning`: a likely mistake in the model.
     """
 
     verdict: Verdict
@@ -128,6 +133,8 @@ class Result:
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
     bounds: dict[str, Any] = field(default_factory=dict)
+    stuck: int | None = None
+    warning: str | None = None
 
 
 class VerificationError(AssertionError):

@@ -1,17 +1,19 @@
 """The common parts of the searches in compiled code."""
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import contextmanager
-from threading import Timer
+from contextlib import closing
 from typing import Any, NamedTuple, TypeVar
 
 import numpy as np
 
 from raftcheck.explore.columns import Array, IntegerMap, waiting
+from raftcheck.explore.compilation import Compilation, interpreting
 from raftcheck.explore.determinism import Answers
+from raftcheck.explore.growth import GrowthDetector
 from raftcheck.explore.judging import Judge
 from raftcheck.explore.kernels import tables as kernels
+from raftcheck.explore.kernels.compiled import IS_INTERPRETED
 from raftcheck.explore.kernels.rows import EMPTY, fill_slots
 from raftcheck.explore.kernels.tables import MOVE, Questions
 from raftcheck.explore.limits import Limits, Watch, available_cores
@@ -29,8 +31,6 @@ R = TypeVar("R")
 CHUNKS = 8
 """Chunks of states per batch; a chunk is the work of one thread."""
 
-ANNOUNCED_AFTER_SECONDS = 1.0
-
 
 class Threads:
     """A pool of `workers` threads (None: one per core). Compiled code runs without the interpreter's lock."""
@@ -41,7 +41,7 @@ class Threads:
 
     def each(self, items: Sequence[T], task: Callable[[T], R]) -> list[R]:
         """Return the results of a task for each item, computed on all threads."""
-        if self._workers == 1 or len(items) <= 1:
+        if self._workers == 1 or len(items) <= 1 or IS_INTERPRETED.get():
             return [task(item) for item in items]
         tasks = [self._executor.submit(task, item) for item in items]
         try:
@@ -127,6 +127,8 @@ class CompiledSearch:
     Subclasses define how to expand a chunk, how to keep the states found, and what to do about a broken step.
     """
 
+    mode: str
+
     def __init__(
         self,
         system: System,
@@ -140,9 +142,10 @@ class CompiledSearch:
         self.monitor = Monitor(properties)
         self.symmetry = Symmetry(system, symmetry, self.monitor.steps_tell_names_apart)
         self.limits, self.watch = limits, Watch(limits, progress)
+        self.growth = GrowthDetector(self.semantics, limits)
         self.tables = Tables(self.semantics, self.symmetry, self.monitor)
         self.combinations = Combinations(self.symmetry, self.tables)
-        self.transitions = self.depth = 0
+        self.transitions = self.depth = self.stuck = 0
         self.limit: str | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
@@ -150,7 +153,20 @@ class CompiledSearch:
         self._judge = Judge(self.tables, self.symmetry, self.monitor)
         self._threads = Threads(workers)
         self._outputs: list[Any] = []
-        self._prepare(system)
+        self._compilation = Compilation(self.mode, self.watch)
+        with interpreting():
+            self._prepare(system)
+
+    def run(self) -> None:
+        """Explore until everything is visited, a property is violated, or a limit is reached.
+
+        After KeyboardInterrupt, LimitError or MemoryError, the results so far can still be read.
+        """
+        with self._compilation.running(), closing(self._threads):
+            self._search()
+
+    def _search(self) -> None:
+        raise NotImplementedError
 
     def _prepare(self, system: System) -> None:
         """Create the tables of this kind of search."""
@@ -170,12 +186,19 @@ class CompiledSearch:
         nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
         return self.combinations.number([*nodes, self.tables.ghost(initial.ghost)])
 
+    def _initial_messages(self) -> list[int]:
+        return [self.tables.message(envelope) for envelope in self.semantics.initial_messages]
+
     def _expand_batch(self, batch: list[Chunk]) -> None:
         """Expand states and keep the new ones; repeat for states that had to wait for answers."""
         self.tables.depth = self.depth + 1
         while batch and not self.counterexample:
             outputs = self.expand(batch)
             self.transitions += sum(int(output.counts[1]) for output in outputs)
+            for chunk, output in zip(batch, outputs, strict=True):
+                sources = output.sources[: output.counts[0]]  # equal ones are adjacent
+                moving = np.count_nonzero(sources[1:] != sources[:-1]) + bool(len(sources))
+                self.stuck += int(len(chunk.states) - output.questions.counts[1] - moving)
             self._absorb(outputs)
             batch = [
                 Chunk(chunk.shard, waiting(output.questions))
@@ -189,6 +212,7 @@ class CompiledSearch:
 
     def expand(self, batch: list[Chunk]) -> list[Any]:
         """Return the successors of the states of each chunk."""
+        self._compilation.advance()
         expand = self._expansion()
 
         def expand_chunk(number: int) -> None:
@@ -226,14 +250,3 @@ class CompiledSearch:
                     self.counterexample = counterexample(self.semantics, name, found)
                     return
         raise RuntimeError(f"the behaviour found to violate {name!r} does not: this is a bug in the checker")
-
-
-@contextmanager
-def compilation_announced(watch: Watch) -> Iterator[None]:
-    """Report compilation if the block takes long; this happens once per machine."""
-    timer = Timer(ANNOUNCED_AFTER_SECONDS, watch.note, ["compiling the explorer, once on this machine"])
-    timer.start()
-    try:
-        yield
-    finally:
-        timer.cancel()

@@ -2,11 +2,27 @@
 
 import math
 from collections.abc import Iterator
-from typing import NamedTuple
+from functools import cached_property
+from typing import Any, NamedTuple
 
 from raftcheck.explore.networks import NETWORKS, Contents, after_drop, after_send, deliverable
 from raftcheck.explore.result import Event, GlobalState
-from raftcheck.model import DEFER, FORBID, Deliver, Envelope, ModelError, Network, Process, Send, Step, System, Value
+from raftcheck.model import (
+    DEFER,
+    FORBID,
+    START,
+    Deliver,
+    Envelope,
+    ModelError,
+    Network,
+    Process,
+    Send,
+    Step,
+    System,
+    Value,
+)
+
+UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
 
 
 class Successor(NamedTuple):
@@ -42,6 +58,7 @@ class Semantics:
         self.system = system
         self._network = NETWORKS[system.network]
         self._may_lose = may_lose(system)
+        self._pids = range(len(system.processes))
         self._max_cached = max_cached
         behaviours = [id(process) for process in system.processes]
         self._same_process = [behaviours.index(behaviour) for behaviour in behaviours]
@@ -55,12 +72,34 @@ class Semantics:
     def local_transitions(self) -> int:
         return len(self.cached_steps)
 
+    @cached_property
+    def starts(self) -> list[Step]:
+        """The initial state of each process, with its messages and outputs."""
+        return [execute_start(process, pid) for pid, process in enumerate(self.system.processes)]
+
+    @property
+    def initial_messages(self) -> list[Envelope]:
+        return [envelope for pid, start in enumerate(self.starts) for envelope in self.envelopes(pid, start.sends)]
+
     def initial(self) -> GlobalState:
         if self._initial is None:
-            processes = tuple(process.initial(pid) for pid, process in enumerate(self.system.processes))
-            scenario = self.system.scenario
-            self._initial = GlobalState(processes, frozenset(), scenario.initial if scenario is not None else None)
+            for envelope in self.initial_messages:
+                self._number(envelope)
+            network = after_send(self._network, frozenset(), self.initial_messages)
+            self._initial = GlobalState(tuple(start.state for start in self.starts), network, self._initial_ghost())
         return self._initial
+
+    def _initial_ghost(self) -> Value:
+        scenario = self.system.scenario
+        if scenario is None:
+            return None
+        ghost = ghost_after(scenario.initial)
+        for pid, start in enumerate(self.starts):
+            if start.sends or start.outputs:
+                ghost = ghost_after(scenario.observe(ghost, pid, start.state, START, start))
+                if ghost is None:
+                    raise ModelError(f"the scenario forbids the start of process {pid}: allow the input START")
+        return ghost
 
     def successors(self, state: GlobalState) -> Iterator[Successor]:
         """Yield all successors of a state, always in the same order."""
@@ -135,7 +174,7 @@ class Semantics:
     def envelopes(self, sender: int, sends: tuple[Send, ...]) -> tuple[Envelope, ...]:
         """Return the messages of a sender as envelopes. Raises ModelError for an unknown receiver."""
         for send in sends:
-            if not 0 <= send.to < len(self.system.processes):
+            if send.to not in self._pids:
                 raise ModelError(f"process {sender} sends to {send.to!r}: there is no such process")
         return tuple([Envelope(to, sender, message) for to, message in sends])
 
@@ -151,6 +190,8 @@ def ghost_after(answer: Value) -> Value | None:
     """
     if answer is None:
         raise ModelError("the scenario returned None after a step: return the ghost, or FORBID to exclude the step")
+    if not is_hashable(answer):
+        raise ModelError(f"the scenario has the ghost {answer!r}, {UNHASHABLE}")
     return None if answer is FORBID else answer
 
 
@@ -159,20 +200,61 @@ def may_lose(system: System) -> bool:
     return system.lossy and system.network is not Network.LOSSY_DUPLICATING
 
 
+def is_hashable(value: Any) -> bool:
+    try:
+        hash(value)
+    except TypeError:
+        return False
+    return True
+
+
+def call_text(process: Process, method: str, *arguments: Any) -> str:
+    return f"{type(process).__name__}.{method}({', '.join(map(repr, arguments))})"
+
+
+def fault_of(step: Any) -> str | None:
+    """Return why the result of a process is not a valid Step."""
+    if not isinstance(step, Step):
+        return f"returned {step!r}: expected Step(state), Step(state, sends), None or DEFER"
+    if not is_hashable(step.state):
+        return f"returned the state {step.state!r}, {UNHASHABLE}"
+    for send in step.sends:
+        if not isinstance(send, Send):
+            return f"sends {send!r}: expected a tuple of Send(to, message)"
+        if not is_hashable(send):
+            return f"sends {send!r}, {UNHASHABLE}"
+    return None
+
+
+def execute_start(process: Process, pid: int) -> Step:
+    """Return the start of a process as a step. Raises ModelError if it is invalid."""
+    start = process.initial(pid)
+    step = Step(start.state, tuple(start.sends), tuple(start.outputs)) if isinstance(start, Step) else Step(start)
+    if fault := fault_of(step):
+        raise ModelError(f"{call_text(process, 'initial', pid)} {fault}")
+    return step
+
+
 def execute_inputs(process: Process, state: Value) -> tuple[Value, ...]:
-    """Return the inputs of a process. Raises ModelError for a text instead of a tuple."""
-    inputs = process.inputs(state)
-    if isinstance(inputs, str | bytes):
-        raise ModelError(f"the inputs in state {state!r} are {inputs!r}: expected a tuple, such as ({inputs!r},)")
-    return tuple(inputs)
+    """Return the inputs of a process. Raises ModelError if they are invalid."""
+    inputs: Any = process.inputs(state)
+    if isinstance(inputs, str | bytes) or not hasattr(inputs, "__iter__"):
+        example = () if inputs is None else (inputs,)
+        raise ModelError(
+            f"{call_text(process, 'inputs', state)} returned {inputs!r}: expected a tuple, such as {example}"
+        )
+    listed = tuple(inputs)
+    if not is_hashable(listed):
+        raise ModelError(f"{call_text(process, 'inputs', state)} returned {listed!r}, {UNHASHABLE}")
+    return listed
 
 
 def execute_step(process: Process, before: Value, input: Value) -> Step | Exception | None:
     """Return the process's step for an input, or the exception that it raised.
 
     None means that the input is disabled or the message deferred. If the process ignores a delivery, return a step that
-    changes nothing. Sends and outputs are tuples, so they can be read more than once. Raises ModelError if a sent item
-    is not a Send.
+    changes nothing. Sends and outputs are tuples, so they can be read more than once. Raises ModelError for an invalid
+    result.
     """
     try:
         step = process.step(before, input)
@@ -180,16 +262,15 @@ def execute_step(process: Process, before: Value, input: Value) -> Step | Except
             return Step(before) if isinstance(input, Deliver) else None
         if step is DEFER:
             return None
-        sends = tuple(step.sends)
-        result = Step(step.state, sends, tuple(step.outputs))
+        if isinstance(step, Step) and not (type(step.sends) is type(step.outputs) is tuple):
+            step = Step(step.state, tuple(step.sends), tuple(step.outputs))
     except MemoryError:
         raise
     except Exception as error:
         return without_traceback(error)
-    for send in sends:
-        if not isinstance(send, Send):
-            raise ModelError(f"a step sends {send!r}: expected a tuple of Send(to, message)")
-    return result
+    if fault := fault_of(step):
+        raise ModelError(f"{call_text(process, 'step', before, input)} {fault}")
+    return step
 
 
 def without_traceback(error: Exception) -> Exception:
@@ -201,5 +282,5 @@ def without_traceback(error: Exception) -> Exception:
     return error.with_traceback(None)
 
 
-def describe(error: Exception) -> str:
+def describe(error: BaseException) -> str:
     return f"{type(error).__name__}: {error}"

@@ -15,6 +15,8 @@ from raftcheck.model.properties import RAISED
 E = TypeVar("E")
 Found = TypeVar("Found")
 
+NEVER_TRUE = "the goal is true in no reachable state: is it misspelt?"
+
 
 def execute(semantics: Semantics, events: Sequence[Event]) -> list[Successor] | None:
     """Execute events until one raises; return None if one of them is not possible."""
@@ -204,10 +206,10 @@ def counterexample(semantics: Semantics, name: str, events: Sequence[Event]) -> 
     return Counterexample(name, tuple(states), tuple(events), tuple(steps), describe(raised) if raised else None)
 
 
-def trapped(found: Counterexample, network: Network) -> Counterexample:
+def trapped(found: Counterexample, network: Network, has_goal: bool) -> Counterexample:
     """Add the explanation that the goal is unreachable from the last state."""
     loss = "if all messages are lost now, " if network is Network.LOSSY_DUPLICATING else ""
-    return replace(found, explanation=f"{loss}the goal can never be reached again")
+    return replace(found, explanation=f"{loss}the goal can never be reached again" if has_goal else NEVER_TRUE)
 
 
 def explained(found: Counterexample, properties: Sequence[Property]) -> Counterexample:

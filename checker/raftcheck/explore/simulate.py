@@ -141,8 +141,8 @@ def refuse_unless_valid(properties: Sequence[Property], seed: int, steps: int, w
             raise ModelError(f"{name} must be a whole number, at least {least}, not {value!r}")
     require_distinct_names(properties)
     for checked in properties:
-        if checked.kind is Kind.RECOVERABLE:
-            raise ModelError(f"random walks cannot tell whether {checked.name!r} is recoverable; explore the system")
+        if checked.kind.needs_all_states:
+            raise ModelError(f"random walks cannot decide {checked.name!r} ({checked.kind.value}); explore the system")
 
 
 def seed_of_walk(seed: int, number: int) -> int:

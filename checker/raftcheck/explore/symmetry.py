@@ -1,7 +1,9 @@
 """Symmetry: states that differ only in the names of the processes are explored once."""
 
+from collections.abc import Iterator
 from functools import cache
-from itertools import permutations
+from itertools import chain, permutations, product
+from math import factorial, prod
 from typing import Any, NoReturn
 
 from raftcheck.explore.networks import NETWORKS, Contents, after_send
@@ -15,8 +17,11 @@ REMEDY = (
     "but relabel declares the processes interchangeable: give the system no relabel, or explore with symmetry=False"
 )
 
+MAX_RENAMINGS = 1 << 16
+"""The tables store the number of a renaming in 16 bits."""
+
 ALL_STEPS_UP_TO, ALL_STATES_UP_TO = 4, 5
-"""Up to this many processes, steps are executed and states are judged under every renaming.
+"""Up to this many interchangeable processes, steps are executed and states are judged under every renaming.
 
 Steps judged by predicates that may depend on process names follow the limit for states.
 """
@@ -33,6 +38,19 @@ def inverse(permutation: Permutation) -> Permutation:
     return tuple(permutation.index(pid) for pid in range(len(permutation)))
 
 
+def renamings(system: System) -> Iterator[Permutation]:
+    """Yield the renamings that exchange only pids with the same process object. Raises ModelError for too many."""
+    groups: dict[int, list[int]] = {}
+    for pid, process in enumerate(system.processes):
+        groups.setdefault(id(process), []).append(pid)
+    if (count := prod(factorial(len(group)) for group in groups.values())) > MAX_RENAMINGS:
+        raise ModelError(
+            f"the processes have {count:,} renamings, more than {MAX_RENAMINGS:,}: explore without symmetry"
+        )
+    for images in product(*map(permutations, groups.values())):
+        yield tuple(to for _, to in sorted(zip(chain(*groups.values()), chain(*images), strict=True)))
+
+
 class Symmetry:
     """All renamings of a system's processes; only the identity if symmetry is not used.
 
@@ -44,23 +62,16 @@ class Symmetry:
     def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
         count = len(system.processes)
         identity = tuple(range(count))
-
-        def is_same(permutation: Permutation) -> bool:
-            return all(
-                system.processes[to] is process for process, to in zip(system.processes, permutation, strict=True)
-            )
-
         self._system = system
         self.is_used = wanted and system.relabel is not None and len(set(map(id, system.processes))) < count
-        self.permutations = [p for p in permutations(identity) if is_same(p)] if self.is_used else [identity]
+        self.permutations = sorted(renamings(system)) if self.is_used else [identity]
         self.number_of = {permutation: number for number, permutation in enumerate(self.permutations)}
         self._products: dict[int, list[int]] = {}
         everything = [*range(1, len(self.permutations))]
         exchanges = [n for n in everything if sum(pid != to for pid, to in enumerate(self.permutations[n])) == 2]
-        self.step_probes = (
-            everything if count <= (ALL_STATES_UP_TO if tells_steps_apart else ALL_STEPS_UP_TO) else exchanges
-        )
-        self.state_probes = everything if count <= ALL_STATES_UP_TO else exchanges
+        most_for_steps = ALL_STATES_UP_TO if tells_steps_apart else ALL_STEPS_UP_TO
+        self.step_probes = everything if len(everything) < factorial(most_for_steps) else exchanges
+        self.state_probes = everything if len(everything) < factorial(ALL_STATES_UP_TO) else exchanges
 
     def products(self, first: int) -> list[int]:
         """Return the numbers of the compositions of renaming `first` with each renaming after it."""

@@ -1,7 +1,18 @@
 """The input of the checker: processes, a network, a scenario, properties."""
 
-from raftcheck.model.process import DEFER, Deferral, Deliver, Process, Send, Step, Value
-from raftcheck.model.properties import Kind, Property, Scope, always, always_step, recoverable, sometimes
+from raftcheck.model.process import DEFER, START, Deferral, Deliver, Process, Send, Step, Value
+from raftcheck.model.properties import (
+    Kind,
+    Property,
+    Scope,
+    always,
+    always_step,
+    eventually,
+    leads_to,
+    no_deadlock,
+    recoverable,
+    sometimes,
+)
 from raftcheck.model.system import (
     FORBID,
     Envelope,
@@ -16,6 +27,7 @@ from raftcheck.model.system import (
 __all__ = [
     "DEFER",
     "FORBID",
+    "START",
     "Deferral",
     "Deliver",
     "Envelope",
@@ -34,6 +46,9 @@ __all__ = [
     "Value",
     "always",
     "always_step",
+    "eventually",
+    "leads_to",
+    "no_deadlock",
     "recoverable",
     "sometimes",
 ]

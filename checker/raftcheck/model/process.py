@@ -55,6 +55,10 @@ On an ORDERED network, all messages behind it wait too.
 """
 
 
+START: Final = "START"
+"""The input that a scenario sees for a process that starts with messages or outputs."""
+
+
 class Process(Protocol):
     """The behaviour of a process. It must be deterministic; one object may serve many pids.
 
@@ -63,7 +67,7 @@ class Process(Protocol):
     """
 
     def initial(self, pid: int) -> Value:
-        """Return the initial state of the process `pid`."""
+        """Return the initial state of the process `pid`; or a Step, to send messages at the start."""
 
     def inputs(self, state: Any) -> Iterable[Value]:
         """Return the possible inputs of a process in this state, except for deliveries."""

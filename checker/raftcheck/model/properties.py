@@ -1,4 +1,4 @@
-"""Properties to check: safety, witnesses, recoverability."""
+"""Properties to check: safety, witnesses, recoverability, liveness."""
 
 import enum
 from collections.abc import Awaitable, Callable, Iterator
@@ -19,6 +19,13 @@ class Kind(enum.Enum):
     ALWAYS = "always"
     SOMETIMES = "sometimes"
     RECOVERABLE = "recoverable"
+    NO_DEADLOCK = "no deadlock"
+    LIVENESS = "liveness"
+
+    @property
+    def needs_all_states(self) -> bool:
+        """Whether only a search of all states and transitions can decide it."""
+        return self not in (Kind.ALWAYS, Kind.SOMETIMES)
 
 
 RAISED = "No Exception"
@@ -37,6 +44,7 @@ class Property:
       view.
     - `symmetric`: whether a predicate over steps is independent of process names.
     - `explain`: takes the arguments of the predicate, and returns in words why they break the property.
+    - `trigger`, `unfair`: see `leads_to` and `eventually`.
     """
 
     name: str
@@ -48,12 +56,16 @@ class Property:
     ghost_view: View | None = None
     symmetric: bool = False
     explain: Explanation | None = None
+    trigger: Predicate | None = None
+    unfair: Predicate | None = None
 
     def __post_init__(self) -> None:
         if not self.name.strip() or self.name == RAISED:
             raise ValueError(f"a property cannot be named {self.name!r}: give it a name of its own")
         if self.over not in get_args(Scope):
             raise ValueError(f"property {self.name!r}: over={self.over!r} is none of {', '.join(get_args(Scope))}")
+        if self.over == "step" and self.kind.needs_all_states:
+            raise ValueError(f'property {self.name!r}: a goal is a set of states, over="step" is not possible')
         if self.over == "step" and (self.view or self.ghost_view):
             raise ValueError(f"property {self.name!r}: a predicate over steps has no views")
         if self.over != "step" and self.symmetric:
@@ -75,9 +87,17 @@ class Property:
     def says(self, *seen: Any) -> bool:
         """Return the predicate's result for arguments to which the views were applied already.
 
-        Raises ModelError for a result that is always true in Python, such as a generator or a function.
+        Raises ModelError if it raises, or for a result that is always true in Python, such as a generator.
         """
-        answer: Any = self.judge(*seen)
+        try:
+            answer: Any = self.judge(*seen)
+        except (MemoryError, ModelError):
+            raise
+        except Exception as error:
+            raise ModelError(
+                f"the predicate of {self.name!r} raised {type(error).__name__}: {error}; with over={self.over!r}, it "
+                f"was given {', '.join(map(repr, seen))}"
+            ) from error
         if answer is True or answer is False:
             return answer
         if answer is NotImplemented or callable(answer) or isinstance(answer, Iterator | Awaitable):
@@ -141,6 +161,35 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
     Over "process" and "pair", the goal is reached when it is true of some process or pair.
     """
-    if over == "step":
-        raise ValueError(f'property {name!r}: a goal is a set of states, over="step" is not possible')
     return Property(name, Kind.RECOVERABLE, over, goal, source)
+
+
+def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
+    """Claim that in every reachable state, some event changes the state.
+
+    A state in which `unless` is true of all processes (pairs, the cluster) is a proper end. A LOSSY_DUPLICATING network
+    can always still deliver a message; `recoverable` finds the states that are stuck after a loss.
+    """
+    return Property(name, Kind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
+
+
+def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
+    """Claim that every weakly fair behaviour reaches the goal, in some process or pair (TLA+: <>goal).
+
+    Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
+    deliverable is delivered in the end. So a LOSSY_DUPLICATING network only delays messages here; other lossy networks
+    may lose all. An input or Deliver for which `unfair(input)` is true need never happen: use this for crashes.
+    """
+    return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
+
+
+def leads_to(
+    name: str, trigger: Predicate, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
+) -> Property:
+    """Claim that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
+
+    Both are about the same process or pair. Fairness is that of `eventually`.
+    """
+    if not callable(trigger):
+        raise ValueError(f"property {name!r}: invalid trigger {trigger!r}: expected a function")
+    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair)

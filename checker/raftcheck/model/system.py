@@ -119,6 +119,12 @@ class System:
     def __post_init__(self) -> None:
         if not self.processes:
             raise ModelError("a system needs at least one process")
+        for pid, process in enumerate(self.processes):
+            if isinstance(process, type):
+                raise ModelError(f"process {pid} is a class: expected an object, such as {process.__name__}()")
+            for method in ("initial", "inputs", "step"):
+                if not hasattr(process, method):
+                    raise ModelError(f"process {pid} ({type(process).__name__}) has no method {method}")
         if self.scenario is not None and self.scenario.initial is None:
             raise ModelError("a scenario's ghost cannot be None; begin with () instead")
         if not isinstance(self.network, Network):

@@ -16,10 +16,10 @@ from raftcheck.raft.labels import RaftLabels
 from raftcheck.raft.mutants import mutant_named
 from raftcheck.raft.process import ModelInput
 from raftcheck.raft.properties import claim_named
+from raftcheck.raft.rules import split_name, variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import SCHEMA
 from raftcheck.report.document import counterexample_document
-from raftimpl.core.raft import Raft
 from raftimpl.core.types import Receive
 
 
@@ -94,10 +94,16 @@ def load(path: Path) -> Recorded:
     return read
 
 
-def replay(read: Recorded) -> Replayed:
-    """Replay a recorded counterexample on the implementation, with its mutant if it names one."""
+def replay(read: Recorded, rules: str | None = None) -> Replayed:
+    """Replay a recorded counterexample on the implementation, with its mutant if it names one.
+
+    Own `rules` must be given again, because a file must not choose the code that runs. Raises ModelError.
+    """
+    mutant, saved_rules = split_name(read.mutant)
+    if saved_rules and not rules:
+        raise ModelError(f"this counterexample needs own rules: if you trust that code, give --rules {saved_rules}")
     bounds = Bounds.from_dict(read.bounds)
-    variant = mutant_named(read.mutant).variant if read.mutant else Raft
+    variant = variant_named(variant_name(mutant and mutant_named(mutant).name, rules))
     claims = [] if read.property == RAISED else [claim_named(read.property, bounds, variant)]
     semantics = Semantics(raft_system(bounds, variant))
     events = [_event(event, bounds) for event in read.events]

@@ -118,6 +118,10 @@ class RaftLabels:
             return CHANGE_TEXTS[input.change.to].format(self.process(input.change.server))
         return INPUT_TEXTS[type(input)].format(input, command_text(getattr(input, "command", None)))
 
+    def sends(self, sends: Any) -> list[str]:
+        """Return nothing: most messages of a leader do not matter, and the others are shown when they arrive."""
+        return []
+
     def state(self, state: Node) -> str:
         """Return a server's role and its differences from the initial state."""
         server = state.server

@@ -3,13 +3,15 @@
 from raftcheck.report.document import SCHEMA, itf_document, result_document
 from raftcheck.report.graph import dot, graphml, labelled_graph
 from raftcheck.report.labels import Labels, PlainLabels
-from raftcheck.report.text import counterexample_text, event_lines, mermaid, result_text
+from raftcheck.report.text import assert_holds, counterexample_text, describe, event_lines, mermaid, result_text
 
 __all__ = [
     "SCHEMA",
     "Labels",
     "PlainLabels",
+    "assert_holds",
     "counterexample_text",
+    "describe",
     "dot",
     "event_lines",
     "graphml",

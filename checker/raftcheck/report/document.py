@@ -14,7 +14,7 @@ SCHEMA = "raftproof/1"
 
 EXPLORATION_FIELDS: tuple[str, ...] = (
     "complete", "limit", "bounds", "mode", "symmetry", "loses_messages", "states", "transitions", "depth",
-    "local_states", "local_transitions", "local_tuples", "peak_memory",
+    "local_states", "local_transitions", "local_tuples", "peak_memory", "stuck", "warning",
 )  # fmt: skip
 SIMULATION_FIELDS: tuple[str, ...] = (
     "limit", "bounds", "seed", "steps_per_walk", "walks", "ended_early", "steps", "changes", "peak_memory", "walk",
@@ -63,6 +63,7 @@ def counterexample_document(found: Counterexample, labels: Labels) -> dict[str, 
         "error": found.error,
         "explanation": found.explanation,
         "length": found.length,
+        **({} if found.loop_start is None else {"loop_start": found.loop_start}),
         "events": [
             {"pid": event.pid, "text": event_text(labels, event), "changes": changes(found, number, labels)}
             for number, event in enumerate(found.events, 1)
@@ -83,6 +84,7 @@ def itf_document(found: Counterexample, labels: Labels) -> dict[str, Any]:
             "format-description": "https://apalache-mc.org/docs/adr/015adr-trace.html",
             "description": f"{found.violated} is violated" + (f": {found.error}" if found.error else ""),
         },
+        **({} if found.loop_start is None else {"loop": min(found.loop_start + 1, found.length)}),
         "vars": ["processes", "network", "ghost", "event"],
         "states": [
             {

@@ -1,12 +1,13 @@
 """Shows the values of a model as text. A model may provide its own labels."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from enum import Enum
 from typing import Any, Protocol
 
 import msgspec
 
 from raftcheck.explore import Event
-from raftcheck.model import Deliver
+from raftcheck.model import Deliver, Send
 
 
 class Labels(Protocol):
@@ -18,7 +19,9 @@ class Labels(Protocol):
 
     def value(self, value: Any) -> str:
         """Return a message or any other value as short text."""
-        return repr(value)
+        if isinstance(value, frozenset):
+            return "{" + ", ".join(sorted(map(self.value, value))) + "}"
+        return value.name if isinstance(value, Enum) else repr(value)
 
     def state(self, state: Any) -> str:
         """Return the state of a process as short text; different states have different texts."""
@@ -28,7 +31,14 @@ class Labels(Protocol):
         """Return an input as the rest of a sentence that begins with the process."""
         if isinstance(input, Deliver):
             return f"receives {self.value(input.message)} from {self.process(input.sender)}"
-        return self.value(input)
+        return input if isinstance(input, str) else self.value(input)
+
+    def sends(self, sends: Sequence[Send]) -> list[str]:
+        """Return the messages of a step, one text for each distinct message."""
+        receivers: dict[str, list[str]] = {}
+        for to, message in sends:
+            receivers.setdefault(self.value(message), []).append(self.process(to))
+        return [f"sends {message} to {', '.join(names)}" for message, names in receivers.items()]
 
     def changes(self, before: Any, after: Any) -> list[str]:
         """Return the differences between two states of a process, one text per difference."""
@@ -57,9 +67,23 @@ def fields_of(value: Any) -> dict[str, Any] | None:
     return None
 
 
+class Absent:
+    """The value of a key that a mapping does not have."""
+
+    def __repr__(self) -> str:
+        return "absent"
+
+
+ABSENT = Absent()
+
+
 def differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, Any, Any]]:
-    """Yield (path, old, new) for every differing field, including those of nested records."""
+    """Yield (path, old, new) for every differing field, including those of nested records and mappings."""
     if before == after:
+        return
+    if isinstance(before, Mapping) and isinstance(after, Mapping):
+        for key in {**before, **after}:
+            yield from differences(before.get(key, ABSENT), after.get(key, ABSENT), f"{path or 'state'}[{key!r}]")
         return
     old, new = fields_of(before), fields_of(after)
     if old is None or new is None or type(before) is not type(after):

@@ -3,9 +3,9 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from raftcheck.explore import Counterexample, Result, Simulation
+from raftcheck.explore import Counterexample, Result, Simulation, VerificationError
 from raftcheck.model import Deliver, Kind
-from raftcheck.report.labels import Labels, event_text
+from raftcheck.report.labels import Labels, PlainLabels, differences, event_text
 
 EXPLANATIONS = {
     "holds": "every behaviour within the bounds was explored, and all properties are true of all of them",
@@ -14,11 +14,26 @@ EXPLANATIONS = {
     "vacuous": "no property is violated, but a situation that should occur never did",
 }
 
+LIVENESS = "in the end, assuming weak fairness of each process and of the delivery of each message"
+
 MARKS = {
     "holds": "✓", "violated": "✗", "missing": "✗", "unknown": "?",
     "not violated": "-", "met": "✓", "never met": "✗",
 }  # fmt: skip
 """The marks of properties by status, of explorations and of simulations."""
+
+
+def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
+    """Return a result and its counterexample as text. With `ghost`, changes of the scenario's ghost are shown too."""
+    text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
+    found = result.counterexample
+    return f"{text}\n\n{counterexample_text(found, labels or PlainLabels(), ghost)}" if found else text
+
+
+def assert_holds(result: Result, labels: Labels | None = None) -> None:
+    """Raise VerificationError, with the result and its counterexample, unless the verdict is "holds"."""
+    if result.verdict != "holds":
+        raise VerificationError(describe(result, labels))
 
 
 def result_text(result: Result | Simulation, bounds: str) -> str:
@@ -33,16 +48,21 @@ def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
     yield f"{result.verdict.upper()}: {explanation}."
     if result.limit:
         yield f"  limit     {result.limit}"
-    yield f"  bounds    {bounds}"
+    if result.warning:
+        yield f"  warning   {result.warning}"
+    if bounds:
+        yield f"  bounds    {bounds}"
     symmetry = ", symmetric ones once" if result.symmetry else ""
     yield f"  explored  {result.states:,} states ({result.mode} mode{symmetry}), {result.transitions:,} transitions,"
     renamed = f"; {result.all_states:,} states with their renamings" if result.symmetry and result.all_states else ""
     combinations = "" if result.local_tuples is None else f"; {result.local_tuples:,} combinations of process states"
     yield f"            depth {result.depth}{renamed}{combinations}"
+    if result.stuck:
+        yield f"  ends      no process can do anything in {counted(result.stuck, 'state')}"
     yield f"  executed  {result.local_transitions:,} different steps of {result.local_states:,} process states"
     yield f"  took      {result.seconds:.1f} s, peak memory {result.peak_memory / 2**20:.0f} MiB"
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
-    titles = {Kind.ALWAYS: "always", Kind.SOMETIMES: "sometimes", Kind.RECOVERABLE: recoverable}
+    titles = {kind: kind.value for kind in Kind} | {Kind.RECOVERABLE: recoverable, Kind.LIVENESS: LIVENESS}
     yield from _property_lines(result.properties, titles, lambda p: "" if p.status == "holds" else f": {p.status}")
 
 
@@ -66,7 +86,8 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     yield f"{found.verdict.upper()}: {explanation}."
     if found.limit:
         yield f"  limit     {found.limit}"
-    yield f"  bounds    {bounds}"
+    if bounds:
+        yield f"  bounds    {bounds}"
     early = f"; in {found.ended_early:,}, nothing new could happen at the end" if found.ended_early else ""
     yield f"  walked    {walks} of at most {counted(found.steps_per_walk, 'step')}{early}"
     yield f"            {counted(found.steps, 'step')} in all, of which {found.changes:,} changed something"
@@ -93,17 +114,26 @@ def counted(number: int, noun: str) -> str:
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
-def counterexample_text(found: Counterexample, labels: Labels) -> str:
-    """Return a counterexample as text: the property, each event with its changes, the reason."""
-    lines = [f"{found.violated} is violated after {counted(found.length, 'step')}:", *event_lines(found, labels)]
-    return "\n".join([*lines, *([f"Step {found.length}: {found.explanation}"] if found.explanation else [])])
+def counterexample_text(found: Counterexample, labels: Labels, ghost: bool = False) -> str:
+    """Return a counterexample as text: the property, each event with its changes and messages, the reason."""
+    end = f"Step {found.length}" if found.length else "At the start"
+    if found.loop_start is not None:
+        repeats = found.loop_start < found.length
+        end = f"Steps {found.loop_start + 1} to {found.length} repeat for ever" if repeats else "Nothing more happens"
+    lines = [f"{found.violated} is violated after {counted(found.length, 'step')}:", *event_lines(found, labels, ghost)]
+    return "\n".join([*lines, *([f"{end}: {found.explanation}"] if found.explanation else [])])
 
 
-def event_lines(found: Counterexample, labels: Labels) -> Iterator[str]:
-    """Yield the events of a behaviour, numbered, each with its changes."""
-    for number, event in enumerate(found.events, 1):
+def event_lines(found: Counterexample, labels: Labels, ghost: bool = False) -> Iterator[str]:
+    """Yield the events of a behaviour, numbered, each with its changes and messages."""
+    for number, (event, step) in enumerate(zip(found.events, found.steps, strict=True), 1):
         changed = "; ".join(changes(found, number, labels))
         yield f"{number:3}. {event_text(labels, event)}" + (f" | {changed}" if changed else "")
+        if step:
+            yield from (f"       {text}" for text in labels.sends(step.sends))
+        if step and ghost:
+            for path, old, new in differences(found.states[number - 1].ghost, found.states[number].ghost, "ghost"):
+                yield f"       {path}: {labels.value(old)} → {labels.value(new)}"
 
 
 def changes(found: Counterexample, number: int, labels: Labels) -> list[str]:
@@ -124,6 +154,8 @@ def _mermaid_lines(found: Counterexample, labels: Labels) -> Iterator[str]:
         yield f"participant {labels.process(pid)}"
     for number, event in enumerate(found.events, 1):
         name = labels.process(event.pid)
+        if number - 1 == found.loop_start:
+            yield "loop for ever"
         if isinstance(event.input, Deliver):
             arrow = "--x" if event.lost else "->>"
             sender = labels.process(event.input.sender)
@@ -133,6 +165,8 @@ def _mermaid_lines(found: Counterexample, labels: Labels) -> Iterator[str]:
         changed = changes(found, number, labels)
         if changed:
             yield f"Note right of {name}: {_escaped('; '.join(changed))}"
+    if found.loop_start not in (None, found.length):
+        yield "end"
     yield f"Note over {labels.process(0)}: {_escaped(found.violated)} is violated"
 
 

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from raftcheck.model import ModelError
 from raftcheck.raft.mutants import MUTANTS as CORE_MUTANTS
+from raftcheck.raft.rules import split_name, variant_named
 from raftcheck.torture.virtual_cluster import Build
 from raftcheck.torture.virtual_io import VirtualDisk
 from raftimpl.core.raft import Raft
@@ -186,7 +187,9 @@ MUTANTS = {name: Mutant(name, broken) for name, broken in DRIVER_MUTANTS.items()
 
 
 def mutant_named(name: str) -> Mutant:
-    """Return the mutant with that name. Raises ModelError for an unknown name."""
+    """Return the mutant or the own rules with that name. Raises ModelError for an unknown name."""
+    if split_name(name)[1]:
+        return Mutant(name, variant_named(name))
     if name not in MUTANTS:
         raise ModelError(f"there is no mutant {name!r}; expected one of {', '.join(MUTANTS)}")
     return MUTANTS[name]

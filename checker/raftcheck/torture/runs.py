@@ -15,6 +15,7 @@ from pathlib import Path
 from random import Random
 from typing import Literal
 
+from raftcheck.raft.rules import variant_options
 from raftcheck.torture import real_cluster, virtual_cluster, virtual_time
 from raftcheck.torture.checks import FAULTS, HISTORY, TRACE, Finding, judge_files, remaining, store_findings
 from raftcheck.torture.clients import Client, HistoryRecorder
@@ -70,7 +71,7 @@ class Plan:
     def command(self) -> tuple[str, ...]:
         """The command that repeats the run."""
         seed, servers = ("--seed", str(self.seed)), ("--servers", str(self.servers))
-        mutant = ("--mutant", self.mutant.name) if self.mutant else ()
+        mutant = variant_options(self.mutant.name) if self.mutant else ()
         if self.seconds is not None:
             return ("raftproof", "torture", *seed, "--seconds", f"{self.seconds:g}", *servers, *mutant)
         faults = () if self.faults in (None, FAULTS_PER_SIMULATION) else ("--faults", str(self.faults))
@@ -129,7 +130,8 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     history, faults = HistoryRecorder(loop.time), plan.schedule
     cluster: VirtualCluster | RealCluster
     if plan.seconds is None:
-        cluster = VirtualCluster(plan.name, plan.servers, plan.mutant.build if plan.mutant else Build())
+        build = plan.mutant.build if plan.mutant else Build()
+        cluster = VirtualCluster(plan.name, plan.servers, build._replace(pre_vote=plan.seed % 4 >= 2))
     else:
         cluster = RealCluster(folder, plan.servers, plan.mutant and plan.mutant.name)
 

@@ -32,7 +32,8 @@ def use_mutant(name: str) -> None:
     def node_for(
         configuration: ServerConfiguration, folder: Folder, transport: TcpTransport, recorder: Recorder | None
     ) -> Node:
-        cluster = build.variant(configuration.members.founders, server.MAX_APPEND_ENTRIES)
+        founders, pre_vote = configuration.members.founders, configuration.options.pre_vote
+        cluster = build.variant(founders, server.MAX_APPEND_ENTRIES, pre_vote=pre_vote)
         me, timing, limits = configuration.me.number, configuration.timing, configuration.limits
         return build.node(cluster, me, folder, transport, timing, limits, None, recorder, None)
 

@@ -14,7 +14,7 @@ from types import FrameType
 import pytest
 
 from raftcheck.cli.main import main
-from raftcheck.explore.kernels.compiled import CACHE
+from raftcheck.explore.kernels.compiler import CACHE
 from raftcheck.oracle import judge_history
 from raftcheck.oracle.history import ClientEvent
 from raftcheck.oracle.history.json_history import JsonEvent, event_line

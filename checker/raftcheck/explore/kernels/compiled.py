@@ -1,35 +1,33 @@
-"""Compiles kernels with numba, without the interpreter's lock, and caches them on disk.
+"""Kernels: functions that run as machine code, or as plain Python while that is not worth loading.
 
-The cache folder is named after the source of all kernels, so a kernel never runs with an older version of another that
-it calls. RAFTPROOF_CACHE sets another location for such folders. All installations on a machine share the folder, and
-of several processes that need a kernel one compiles it.
+Both ways give the same results on the same arrays. So a kernel must not rely on numba to widen an int32.
+
+Machine code is cached on disk, in a folder that is named after the source of all kernels. So a kernel never runs with
+an older version of another that it calls. RAFTPROOF_CACHE sets another location for such folders.
 """
 
-import fcntl
-import functools
 import hashlib
 import os
-import threading
 from collections.abc import Callable
+from contextvars import ContextVar
+from functools import cache, cached_property
+from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
-import numba
-from llvmlite import ir
-from numba.core import cgutils, types
-from numba.core.caching import UserProvidedCacheLocator
-from numba.extending import intrinsic
-
 Function = Callable[..., Any]
 
+IS_INTERPRETED = ContextVar("IS_INTERPRETED", default=False)
+"""Whether this thread runs kernels as plain Python; see `raftcheck.explore.compilation`."""
 
+
+@cache
 def cache_folder() -> Path | None:
     """Return the cache folder for compiled kernels, None if it is not writable."""
-    sources = sorted(Path(__file__).parent.glob("*.py"))
-    compiler = numba.__version__.encode()
-    version = hashlib.sha256(b"\0".join([compiler, *(source.read_bytes() for source in sources)])).hexdigest()[:16]
+    sources = [source.read_bytes() for source in sorted(Path(__file__).parent.glob("*.py"))]
+    digest = hashlib.sha256(b"\0".join([version("numba").encode(), *sources])).hexdigest()[:16]
     home = os.environ.get("RAFTPROOF_CACHE") or Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache", "raftproof")
-    folder = Path(home).expanduser() / f"kernels-{version}"
+    folder = Path(home).expanduser() / f"kernels-{digest}"
     try:
         folder.mkdir(parents=True, exist_ok=True)
     except OSError:
@@ -37,59 +35,35 @@ def cache_folder() -> Path | None:
     return folder if os.access(folder, os.W_OK) else None
 
 
-CACHE = cache_folder()
+class Kernel:
+    """A function and its machine code. `how` names the function of the module `compiler` that makes the code."""
 
+    def __init__(self, function: Function, how: str) -> None:
+        self._function, self._how = function, how
 
-class CacheLocator(UserProvidedCacheLocator):  # type: ignore[misc]
-    """Lets numba cache a kernel under its source, not under its file's path and time: installations share it."""
+    @cached_property
+    def _compiled(self) -> Any:
+        from raftcheck.explore.kernels import compiler  # importing numba is slow
 
-    @classmethod
-    def from_function(cls, function: Function, file: str) -> "CacheLocator":
-        return cls(function, file)
+        return getattr(compiler, self._how)(self._function)
 
-    def get_cache_path(self) -> str:
-        return str(CACHE)
+    def __call__(self, *arguments: Any) -> Any:
+        return (self._function if IS_INTERPRETED.get() else self._compiled)(*arguments)
 
-    def get_source_stamp(self) -> bytes:
-        return hashlib.sha256(Path(self._py_file).read_bytes()).digest()
+    def __getattr__(self, name: str) -> Any:
+        """Let numba treat this object as the compiled function, when another kernel calls it."""
+        if name.startswith("__") or name == "_compiled":
+            raise AttributeError(name)
+        return getattr(self._compiled, name)
 
 
 def kernel(function: Function) -> Function:
-    """Compile a function on its first call, or load it from the cache.
+    """Compile a function on its first call, or load it from the cache. It runs without the interpreter's lock.
 
-    The function must not create arrays. Reference counting is off (`_nrt`), because it takes longer than the kernels'
-    own work. Pass all arrays as arguments.
+    The function must not create arrays. Reference counting is off, because it takes longer than the kernels' own work.
+    Pass all arrays as arguments.
     """
-    options = {"nogil": True, "error_model": "numpy", "_nrt": False}
-    if CACHE is None:
-        return numba.njit(function, **options)  # type: ignore[no-any-return]
-    others = numba.config.CACHE_LOCATOR_CLASSES
-    numba.config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"
-    try:
-        compiled: Any = numba.njit(function, cache=True, **options)
-    finally:
-        numba.config.CACHE_LOCATOR_CLASSES = others
-    compiled.compile = one_at_a_time(compiled.compile, CACHE / f"{function.__module__}.{function.__name__}.lock")
-    return compiled  # type: ignore[no-any-return]
-
-
-COMPILING = threading.RLock()
-
-
-def one_at_a_time(compile_or_load: Function, lock: Path) -> Function:
-    """Let one process compile a kernel, while the others wait to load it.
-
-    A kernel's compilation asks for those that it calls. So a thread that waits for a file must not hold what another
-    thread of the process needs: only one thread is here at a time.
-    """
-
-    @functools.wraps(compile_or_load)
-    def compile_alone(signature: object) -> object:
-        with COMPILING, lock.open("w") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
-            return compile_or_load(signature)
-
-    return compile_alone
+    return Kernel(function, "cached")
 
 
 def part(function: Function) -> Function:
@@ -97,23 +71,8 @@ def part(function: Function) -> Function:
 
     A real call passes all arrays of its arguments one by one, which takes longer than the function itself.
     """
-    compiled: Function = numba.njit(function, inline="always", error_model="numpy", _nrt=False)
-    return compiled
+    return Kernel(function, "inlined")
 
 
-@intrinsic
-def read_ahead(typing_context, array, position):
-    """Prefetch `array[position]` (the position in the flattened array) without waiting for it."""
-    del typing_context
-
-    def generate(context, builder, signature, arguments):
-        start = context.make_array(signature.args[0])(context, builder, arguments[0]).data
-        address = builder.bitcast(builder.gep(start, [arguments[1]]), ir.IntType(8).as_pointer())
-        number = ir.IntType(32)
-        fetch = ir.FunctionType(ir.VoidType(), [address.type, number, number, number])
-        function = cgutils.get_or_insert_function(builder.module, fetch, "llvm.prefetch.p0")
-        for_reading, keep_longest, data = number(0), number(3), number(1)
-        builder.call(function, [address, for_reading, keep_longest, data])
-        return context.get_dummy_value()
-
-    return types.void(array, position), generate
+read_ahead = Kernel(lambda array, position: None, "prefetching")
+"""Prefetch `array[position]` (the position in the flattened array) without waiting for it."""

@@ -71,7 +71,7 @@ class Output(NamedTuple):
 
     combinations: np.ndarray
     networks: np.ndarray
-    parents: np.ndarray
+    sources: np.ndarray
     steps: np.ndarray
     renamings: np.ndarray
     counts: np.ndarray
@@ -155,7 +155,7 @@ def take(step, kept, shard, number, model, output):
     for position in range(start, start + local.steps[step, SENDS]):
         add_bit(network, mail.bits[mail.renamed[local.sends[position], renaming]])
     output.combinations[row] = move >> RENAMING_BITS
-    output.parents[row] = (np.int64(shard) << 40) | number
+    output.sources[row] = (np.int64(shard) << 40) | number
     output.steps[row], output.renamings[row] = step, renaming
     output.counts[0] += 1
     output.counts[1] += 1
@@ -400,7 +400,7 @@ def keep(combination, row, kept, output, work):
     copy(work.network, kept.networks[number])
     copy(work.closure, kept.closures[number])
     kept.combinations[number] = combination
-    kept.parents[number], kept.steps[number] = output.parents[row], output.steps[row]
+    kept.parents[number], kept.steps[number] = output.sources[row], output.steps[row]
     kept.renamings[number], kept.covered[number] = output.renamings[row], 0
     kept.nexts[number] = kept.heads[combination // SHARDS]
     kept.heads[combination // SHARDS] = number

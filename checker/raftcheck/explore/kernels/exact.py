@@ -156,11 +156,11 @@ def fetch_moves(found, state, networks, model):
 
 
 @kernel
-def write_initial(combination, orbit, output):
-    """Write the initial state to the output. Its combination must be symmetric."""
+def write_initial(combination, inboxes, orbit, output):
+    """Write the initial state to the output. It must be symmetric."""
     row = output.rows[0]
     processes = row.size - 3
-    row[:] = 0
+    copy(inboxes, row)
     row[processes], row[processes + 1], row[processes + 2] = combination, UNKNOWN, orbit
     output.hashes[0] = hash_of(row, 0, processes)
     output.counts[0] = 1

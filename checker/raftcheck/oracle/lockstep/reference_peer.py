@@ -9,7 +9,9 @@ import sys
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from raftcheck.raft.mutants import MUTANTS, mutant_named
+from raftcheck.model import ModelError
+from raftcheck.raft.mutants import MUTANTS
+from raftcheck.raft.rules import variant_name, variant_named, variant_text
 from raftimpl import trace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
@@ -101,8 +103,12 @@ class ReferencePeer:
 def main() -> None:
     parser = argparse.ArgumentParser(description="Adapter for the reference implementation in lockstep.")
     parser.add_argument("--mutant", choices=MUTANTS, help="use the rules of this broken variant")
-    mutant = parser.parse_args().mutant
-    peer = ReferencePeer(mutant_named(mutant).variant, f"raftimpl, mutant {mutant}") if mutant else ReferencePeer()
+    parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
+    try:
+        name = variant_name(**vars(parser.parse_args()))
+    except ModelError as error:
+        parser.error(str(error))
+    peer = ReferencePeer(variant_named(name), f"raftimpl{variant_text(name)}")
     for line in sys.stdin:
         print(json.dumps(peer.ask(json.loads(line))), flush=True)
 

@@ -1,0 +1,63 @@
+"""Exact mode against the examples of Stateright's published crate: python -m benchmarks.stateright.
+
+Both explore the same states on all cores, by turns. Times are those of whole processes, after compilation.
+"""
+
+import re
+import shutil
+import statistics
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+from benchmarks.explore import COMPILED, ROOT, machine
+
+VERSION = "0.31.0"
+FOLDER = Path(f"~/.cache/raftproof/stateright-{VERSION}").expanduser()
+RUNS = 3
+
+MODELS = [
+    ("Paxos, 2 clients", "paxos check 2", "paxos", "paxos(2)"),
+    ("Paxos, 3 clients", "paxos check 3", "paxos", "paxos(3)"),
+    ("two-phase commit, 8 resources", "2pc check 8", "two_phase_commit", "two_phase_commit(8)"),
+]
+"""The name, Stateright's command, and our example with its system."""
+
+PROGRAM = """
+from examples.{} import *
+result = explore({}, PROPERTIES, mode="exact", symmetry=False)
+assert result.verdict == "holds"
+print(f"unique={{result.states}}")
+"""
+
+
+def measure(command: list[str]) -> tuple[int, float]:
+    """Return the states that a process reports, and its seconds."""
+    start = time.monotonic()
+    output = subprocess.run(command, cwd=ROOT, env=COMPILED, check=True, capture_output=True, text=True).stdout
+    return int(re.findall(r"unique=(\d+)", output)[-1]), time.monotonic() - start
+
+
+def main() -> None:
+    if not shutil.which("cargo"):
+        print("The comparison with Stateright is skipped: cargo (Rust) is not installed.")
+        return
+    examples = ["--example", "paxos", "--example", "2pc"]
+    subprocess.run(
+        ["cargo", "install", "-q", f"stateright@{VERSION}", "--locked", "--root", FOLDER, *examples], check=True
+    )
+    print("| model | states | Stateright | exact mode | times as fast |\n| --- | --: | --: | --: | --: |")
+    for name, command, module, system in MODELS:
+        program, *arguments = command.split()
+        commands = [str(FOLDER / "bin" / program), *arguments], [sys.executable, "-c", PROGRAM.format(module, system)]
+        runs = [[measure(each) for each in commands] for _ in range(RUNS)]
+        counts = {states for run in runs for states, _ in run}
+        assert len(counts) == 1, f"{name}: the numbers of states differ: {counts}"
+        theirs, ours = (statistics.median(seconds for _, seconds in side) for side in zip(*runs, strict=True))
+        print(f"| {name} | {counts.pop():,} | {theirs:.1f} s | {ours:.1f} s | {theirs / ours:.1f} |", flush=True)
+    print(f"\nMedians of {RUNS}, with Stateright {VERSION}, on: {machine()}.")
+
+
+if __name__ == "__main__":
+    main()

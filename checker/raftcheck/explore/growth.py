@@ -1,0 +1,56 @@
+"""Recognizes a network that grows without bound, so that a search ends before the memory does."""
+
+from collections.abc import Callable
+from itertools import islice
+
+from raftcheck.explore.limits import LimitError, Limits
+from raftcheck.explore.networks import size
+from raftcheck.explore.result import Event
+from raftcheck.explore.running import Run
+from raftcheck.explore.semantics import Semantics
+from raftcheck.explore.shorten import counterexample
+from raftcheck.model import Network
+
+MIN_STATES, MIN_LEVELS, FACTOR = 1_000, 64, 4
+"""Growth without new combinations after which a search looks for the cause: in states, or in levels."""
+
+MAX_LOOPS = 300
+"""Loops of one path to try, the shortest first."""
+
+
+class GrowthDetector:
+    """Watches the levels of a breadth-first search. `warning` describes the growth, if it was found."""
+
+    def __init__(self, semantics: Semantics, limits: Limits) -> None:
+        self._semantics, self._limits = semantics, limits
+        self._combinations = self._states = self._depth = 0
+        self.warning: str | None = None
+
+    def on_level(self, combinations: int, states: int, depth: int, fullest: Callable[[], list[Event]]) -> None:
+        """Raise LimitError if only the network grows, unless the user has limited the states or the depth.
+
+        `fullest` returns the path to a state of this level with the most messages.
+        """
+        if self.warning or self._semantics.system.network is Network.LOSSY_DUPLICATING:
+            return
+        has_grown = states > FACTOR * self._states + MIN_STATES or depth > 2 * self._depth + MIN_LEVELS
+        if combinations == self._combinations and has_grown and self._has_growing_loop(fullest()):
+            counted = f"{combinations:,} combination{'s' * (combinations != 1)}"
+            self.warning = f"{counted} of process states, messages still growing: bound your resends"
+            if self._limits.max_states is None and self._limits.max_depth is None:
+                raise LimitError("unbounded network; give max_states or max_depth to explore further")
+        if combinations != self._combinations or has_grown:
+            self._combinations, self._states, self._depth = combinations, states, depth
+
+    def _has_growing_loop(self, events: list[Event]) -> bool:
+        """Return whether a part of the events only adds messages, and can be repeated longer than old messages last."""
+        states, network = counterexample(self._semantics, "", events).states, self._semantics.system.network
+        sizes = [size(network, state.network) for state in states]
+        loops = (
+            (end - length, end)
+            for length in range(1, len(states))
+            for end in range(length, len(states))
+            if sizes[end - length] < sizes[end] and states[end - length][::2] == states[end][::2]
+        )
+        repeated = ([*events[:end], *events[start:end] * (sizes[end] + 2)] for start, end in islice(loops, MAX_LOOPS))
+        return any(all(map(Run(self._semantics).take, each)) for each in repeated)

@@ -1,0 +1,217 @@
+"""Linearizability as a property of a model (Herlihy and Wing, TOPLAS 1990).
+
+Clients report their operations as outputs of their steps, the scenario `RecordCalls` collects them, and `linearizable`
+judges them with a sequential model of the oracle, such as `Register`.
+"""
+
+from collections.abc import Hashable, Sequence
+from functools import cache
+from typing import Any, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from raftcheck.model import (
+    FORBID,
+    Deliver,
+    ModelError,
+    NoticingScenario,
+    Property,
+    Scenario,
+    Send,
+    Step,
+    Value,
+    always,
+    sometimes,
+)
+from raftcheck.oracle.history import UNKNOWN, KeyValue, Model, Operation, Register
+
+__all__ = [
+    "Client", "Invoke", "KeyValue", "RecordCalls", "Register", "Request", "Response", "Return", "answered",
+    "linearizable",
+]  # fmt: skip
+
+
+class Invoke(Struct, frozen=True):
+    """The output of a step in which a client begins an operation. An earlier one without a result stays open."""
+
+    function: str
+    value: Hashable = None
+    key: Hashable = None
+
+
+class Return(Struct, frozen=True):
+    """The output of a step in which a client gets the result of its last operation."""
+
+    result: Hashable = None
+
+
+class Request(Struct, frozen=True, order=True, repr_omit_defaults=True):
+    """The message of a `Client` to a server: its pid, the number of its operation from 0, and the operation."""
+
+    client: int
+    number: int
+    function: str
+    value: Hashable = None
+    key: Hashable = None
+
+    def answer(self, result: Hashable = None) -> Send:
+        """Return the response, which any server may send."""
+        return Send(self.client, Response(self.number, result))
+
+
+class Response(Struct, frozen=True, repr_omit_defaults=True):
+    """The message of a server to a `Client`."""
+
+    number: int
+    result: Hashable = None
+
+
+class ClientState(Struct, frozen=True):
+    """The pid of a client, and the numbers of its operations that it has sent and that were answered."""
+
+    pid: int
+    sent: int = 0
+    answered: int = 0
+
+
+class Client:
+    """A process that performs operations one after another: `Client((0, "write", "A"), (1, "read"))`.
+
+    An operation has the pid of a server, a function, and optionally a value and a key. The client may pause before each
+    one. An `eager` client never pauses, as in Stateright. That saves states, but hides a stale read that begins late.
+    """
+
+    def __init__(self, *operations: tuple[Any, ...], eager: bool = False) -> None:
+        for each in operations:
+            if not (isinstance(each, tuple) and 2 <= len(each) <= 4 and isinstance(each[1], str)):
+                raise ModelError(f"invalid operation {each!r}: expected (server, function[, value[, key]])")
+        self._operations, self._eager = operations, eager
+
+    def initial(self, pid: int) -> Step:
+        return self._continue(ClientState(pid))
+
+    def inputs(self, state: ClientState) -> Sequence[str]:
+        return ["begins an operation"] if state.sent == state.answered < len(self._operations) else []
+
+    def step(self, state: ClientState, input: Any) -> Step | None:
+        match input:
+            case Deliver(_, Response(number, result)):
+                is_awaited = number == state.answered < state.sent
+                return self._continue(replace(state, answered=state.sent), Return(result)) if is_awaited else None
+            case Deliver(_, message):
+                raise TypeError(f"a client got {message!r}: expected the message of request.answer(result)")
+        return self._send(state)
+
+    def _continue(self, state: ClientState, *outputs: Return) -> Step:
+        return self._send(state, *outputs) if self._eager and self.inputs(state) else Step(state, (), outputs)
+
+    def _send(self, state: ClientState, *outputs: Return) -> Step:
+        server, *operation = self._operations[state.sent]
+        request = Send(server, Request(state.pid, state.sent, *operation))
+        return Step(replace(state, sent=state.sent + 1), (request,), (*outputs, Invoke(*operation)))
+
+
+class RecordedCall(Struct, frozen=True, cache_hash=True):
+    """An operation. `id` is its client and its number there; `after` has those that were answered when it began."""
+
+    id: tuple[int, int]
+    operation: Operation
+    after: frozenset[tuple[int, int]]
+    result: Hashable = UNKNOWN
+
+    def __repr__(self) -> str:
+        return f"p{self.id[0]} {self.operation} → {'?' if self.result is UNKNOWN else repr(self.result)}"
+
+
+class CallHistory(NamedTuple):
+    """The ghost of `RecordCalls`: all operations in the order of their ids, and the ghost of the inner scenario."""
+
+    calls: tuple[RecordedCall, ...]
+    inner: Value
+
+
+class RecordCalls(NoticingScenario):
+    """The scenario that records the outputs `Invoke` and `Return`. `inner` is a scenario of your own, if any."""
+
+    def __init__(self, inner: Scenario | None = None) -> None:
+        self._inner = inner
+        self.initial = CallHistory((), () if inner is None else inner.initial)
+
+    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
+        events = tuple((pid, output) for output in step.outputs if isinstance(output, Invoke | Return))
+        inner: Value = None if self._inner is None else (pid, before, input, step)
+        if isinstance(self._inner, NoticingScenario):
+            inner = self._inner.notice(pid, before, input, step)
+        return (events, inner) if events or inner is not None else None
+
+    def update(self, ghost: CallHistory, notice: Any) -> Value:
+        (calls, inner), (events, seen) = ghost, notice
+        if self._inner is not None and seen is not None:
+            own = self._inner
+            inner = own.update(inner, seen) if isinstance(own, NoticingScenario) else own.observe(inner, *seen)
+            if inner is FORBID or inner is None:
+                return inner
+        for pid, output in events:
+            calls = with_output(calls, pid, output)
+        return CallHistory(calls, inner)
+
+
+def with_output(calls: tuple[RecordedCall, ...], pid: int, output: Invoke | Return) -> tuple[RecordedCall, ...]:
+    own = [call for call in calls if call.id[0] == pid]
+    if isinstance(output, Invoke):
+        done = frozenset(call.id for call in calls if call.result is not UNKNOWN)
+        new = RecordedCall((pid, len(own)), Operation(output.function, output.key, output.value), done)
+        return tuple(sorted((*calls, new), key=lambda call: call.id))
+    if not own or own[-1].result is not UNKNOWN:
+        raise ModelError(f"process {pid} outputs {output!r} without an open operation: expected an Invoke before it")
+    return tuple(replace(call, result=output.result) if call is own[-1] else call for call in calls)
+
+
+def calls_in(ghost: Any) -> tuple[RecordedCall, ...]:
+    if not isinstance(ghost, CallHistory):
+        raise ModelError("the operations of clients are not recorded: give the system scenario=RecordCalls()")
+    return ghost.calls
+
+
+def has_linearization(model: Model, calls: Sequence[RecordedCall]) -> bool:
+    """Return whether the model allows some order that respects real time. Open operations may be left out."""
+
+    @cache
+    def continues(state: Value, rest: frozenset[RecordedCall]) -> bool:
+        due = {call.id for call in rest if call.result is not UNKNOWN}
+        first = ((call, model.step(state, call.operation, call.result)) for call in rest if not call.after & due)
+        return not due or any(after is not None and continues(after, rest - {call}) for call, after in first)
+
+    for call in calls:
+        if model.functions and call.operation.function not in model.functions:
+            known = ", ".join(sorted(model.functions))
+            raise ModelError(f"the {model.name} model has no function {call.operation.function!r}: expected {known}")
+        model.check(call.operation, call.result)
+    by_key = not model.together and all([*(model.keys(c.operation) or ())] == [c.operation.key] for c in calls)
+    groups = {frozenset(c for c in calls if not by_key or c.operation.key == call.operation.key) for call in calls}
+    return all(continues(model.initial(), group) for group in groups)
+
+
+def linearizable(model: Model, name: str = "Linearizable") -> Property:
+    """Claim that the recorded operations are linearizable for a sequential model, such as `Register()`."""
+    if not isinstance(model, Model):
+        raise ModelError(f"invalid model {model!r}: expected an object such as Register() or KeyValue()")
+
+    def explain(_: Any, calls: tuple[RecordedCall, ...]) -> str:
+        listed = "; ".join(map(repr, sorted(calls, key=lambda call: len(call.after))))
+        return f"no order of these operations fits the {model.name} model and real time: {listed}"
+
+    def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
+        return has_linearization(model, calls)
+
+    return always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
+
+
+def answered(function: str) -> Property:
+    """Claim that an operation with this function is sometimes answered. A silent store is linearizable, too."""
+
+    def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
+        return any(call.operation.function == function and call.result is not UNKNOWN for call in calls)
+
+    return sometimes(f"A {function} is answered", holds, "cluster", view=lambda _: None, ghost_view=calls_in)

@@ -1,0 +1,64 @@
+"""Rules of your own: a subclass of `Raft`, named as "module:Class".
+
+The name of a variant is that of a mutant, that of own rules, or "mutant+module:Class" for a mutant of own rules.
+"""
+
+import sys
+from importlib import import_module
+from pathlib import Path
+
+from raftcheck.explore.semantics import describe
+from raftcheck.model import ModelError
+from raftcheck.raft.mutants import mutant_named
+from raftimpl.core.raft import Raft
+
+
+def variant_name(mutant: str | None, rules: str | None) -> str | None:
+    """Return the name for the options --mutant and --rules. Raises ModelError for invalid rules."""
+    if rules is not None:
+        import_rules(rules)
+    return "+".join(filter(None, (mutant, rules))) or None
+
+
+def split_name(name: str | None) -> tuple[str | None, str | None]:
+    """Return the mutant and the own rules in a name."""
+    mutant, _, rules = (name or "").rpartition("+")
+    return (mutant or None, rules) if ":" in rules else (name, None)
+
+
+def variant_options(name: str | None) -> list[str]:
+    """Return the options that choose a variant."""
+    options = zip(("--mutant", "--rules"), split_name(name), strict=True)
+    return [word for option, value in options if value for word in (option, value)]
+
+
+def variant_text(name: str | None) -> str:
+    """Return a variant as the end of a list, such as ", mutant forget-log"."""
+    return "".join(f", {kind} {part}" for kind, part in zip(("mutant", "rules"), split_name(name), strict=True) if part)
+
+
+def variant_named(name: str | None) -> type[Raft]:
+    """Return the class of a variant. Raises ModelError. It imports a module: never pass it a name from a file."""
+    mutant, rules = split_name(name)
+    own = import_rules(rules) if rules else Raft
+    broken = mutant_named(mutant).variant if mutant else Raft
+    if issubclass(own, broken):
+        return own
+    return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
+
+
+def import_rules(name: str) -> type[Raft]:
+    """Import a class, from an installed module or from the current folder. Raises ModelError."""
+    module, _, attribute = name.partition(":")
+    if not all(part.isidentifier() for part in (*module.split("."), attribute)) or module.endswith(".py"):
+        raise ModelError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")
+    if str(Path.cwd()) not in sys.path:
+        sys.path.append(str(Path.cwd()))
+    try:
+        found = getattr(import_module(module), attribute)
+        if isinstance(found, type) and issubclass(found, Raft):
+            found(3, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
+            return found
+    except (Exception, SystemExit) as error:
+        raise ModelError(f"cannot load --rules {name}: {describe(error)}") from error
+    raise ModelError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft")
