@@ -1,6 +1,7 @@
 """Exact mode against the examples of Stateright's published crate: python -m benchmarks.stateright.
 
-Both explore the same states on all cores, by turns. Times are those of whole processes, after compilation.
+Both explore the same states on all cores, by turns. Times are those of whole processes, after compilation. Ours
+include the start of Python and numba. Stateright looks once a second whether it is done, which rounds its times up.
 """
 
 import re
@@ -15,10 +16,9 @@ from benchmarks.explore import COMPILED, ROOT, machine
 
 VERSION = "0.31.0"
 FOLDER = Path(f"~/.cache/raftproof/stateright-{VERSION}").expanduser()
-RUNS = 3
+RUNS = 5
 
 MODELS = [
-    ("Paxos, 2 clients", "paxos check 2", "paxos", "paxos(2)"),
     ("Paxos, 3 clients", "paxos check 3", "paxos", "paxos(3)"),
     ("two-phase commit, 8 resources", "2pc check 8", "two_phase_commit", "two_phase_commit(8)"),
 ]

@@ -24,6 +24,8 @@ REMEDY = (
     "order of sets"
 )
 
+ATOMS = frozenset({int, bool, str, bytes, type(None)})
+
 Answer = Step | Exception | None
 
 
@@ -163,6 +165,8 @@ class OrderedSet(frozenset[Any]):
 
 def in_reverse(value: Any) -> Any:
     """Return an equal value whose sets iterate in the opposite order."""
+    if type(value) in ATOMS:
+        return value
     if isinstance(value, frozenset):
         return OrderedSet([*map(in_reverse, value)][::-1]) if len(value) > 1 else value
     if isinstance(value, tuple):

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import permutations
+from math import prod
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -150,13 +151,14 @@ class Judge:
 
 def first_of_each(rows: Array) -> Array:
     """Return the positions where distinct rows first occur, in order."""
-    most = rows.max(axis=0).astype(object) + 1
-    if int(np.prod(most)) < 2**63:
-        keys = np.zeros(len(rows), np.int64)
-        for column, base in enumerate(most):
-            keys = keys * int(base) + rows[:, column]
-        _, first = np.unique(keys, return_index=True)
-    else:
-        _, first = np.unique(rows, axis=0, return_index=True)
-    first.sort()
-    return first
+    most = [int(column.max()) + 1 for column in rows.T]
+    if prod(most) >= 2**63:
+        return np.sort(np.unique(rows, axis=0, return_index=True)[1])
+    keys = np.zeros(len(rows), np.int64)
+    for column, base in zip(rows.T, most, strict=True):
+        keys = keys * base + column
+    if prod(most) > 16 * len(rows):
+        return np.sort(np.unique(keys, return_index=True)[1])
+    first = np.full(prod(most), len(rows))  # few possible keys need no sorting of all rows
+    np.minimum.at(first, keys, np.arange(len(rows)))
+    return np.sort(first[first < len(rows)])

@@ -4,10 +4,15 @@ It judges traces of whole clusters, histories of clients, and peers that it cont
 accept, differs, reject or undecided: see `Judgement`.
 """
 
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
 from raftcheck.oracle.history import judge_history
 from raftcheck.oracle.judgement import Judgement, Rejection, UnreadableError
-from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
-from raftcheck.oracle.trace.api import judge_trace
+
+if TYPE_CHECKING:
+    from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
+    from raftcheck.oracle.trace.api import judge_trace
 
 __all__ = [
     "Judgement",
@@ -18,3 +23,10 @@ __all__ = [
     "judge_trace",
     "replay_lockstep",
 ]
+
+
+def __getattr__(name: str) -> Any:
+    """Import the judges of Raft on their first use: histories and linearizable models do not need them."""
+    if name not in __all__:
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    return getattr(import_module(f"{__name__}.{name.partition('_')[2]}.api"), name)
