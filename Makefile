@@ -2,6 +2,7 @@
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests, with all their cases: real clusters, real etcd, other implementations
 # make lint   ruff and mypy --strict
+# make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against Stateright if Rust is installed
 # make docs   build the documentation as a site, in site/
 # make proto  generate the messages of the API from their .proto files
@@ -13,7 +14,7 @@ PYTEST := $(BIN)/python -m pytest --dist worksteal -n $$(( $$(getconf _NPROCESSO
 # One process more than there are cores: some tests wait for servers.
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
-.PHONY: run install test thorough lint bench docs proto clean
+.PHONY: run install test thorough lint lint-pages bench docs proto clean
 
 run: install
 	$(BIN)/raftproof check
@@ -31,6 +32,10 @@ lint: $(VENV)/installed-dev
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
+lint-pages:
+	npx --yes --package typescript@5 tsc --noEmit --strict --checkJs --target esnext \
+		checker/raftcheck/pages/static/*.js checker/raftcheck/pages/static/types.d.ts
+
 bench: $(VENV)/installed
 	$(BIN)/python -m benchmarks.explore $(BENCH)
 	$(BIN)/python -m benchmarks.stateright
@@ -47,7 +52,7 @@ $(VENV)/python-is-new-enough:
 	@touch $@
 
 $(VENV)/installed: pyproject.toml | $(VENV)/python-is-new-enough
-	$(PIP) --editable '.[server]'
+	$(PIP) --editable '.[server,explorer]'
 	@touch $@
 
 $(VENV)/installed-dev: pyproject.toml | $(VENV)/python-is-new-enough
@@ -55,7 +60,7 @@ $(VENV)/installed-dev: pyproject.toml | $(VENV)/python-is-new-enough
 	@touch $(VENV)/installed $@
 
 $(VENV)/installed-docs: pyproject.toml | $(VENV)/python-is-new-enough
-	$(PIP) --editable '.[server,docs]'
+	$(PIP) --editable '.[server,explorer,docs]'
 	@touch $(VENV)/installed $@
 
 clean:

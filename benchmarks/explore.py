@@ -16,6 +16,7 @@ import subprocess
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import asdict, dataclass
+from importlib import import_module
 from importlib.metadata import version
 from pathlib import Path
 
@@ -105,6 +106,7 @@ class Figures:
 
 def measure_here(model: Model, way: Way) -> Figures:
     """Explore once in this process. Raises AssertionError unless everything was explored, or as much as was wanted."""
+    import_module("raftcheck.explore.kernels.compiler")  # imports are not measured
     system, properties = model.build()
     result = explore(
         system, properties, mode=way.mode, workers=way.workers, symmetry=way.symmetry, max_states=way.max_states

@@ -34,6 +34,7 @@ from raftcheck.model import (
     recoverable,
     sometimes,
 )
+from raftcheck.pages import explorer, html_report
 from raftcheck.report import assert_holds, describe
 from raftcheck.version import __version__
 
@@ -65,6 +66,8 @@ __all__ = [
     "describe",
     "eventually",
     "explore",
+    "explorer",
+    "html_report",
     "leads_to",
     "no_deadlock",
     "recoverable",

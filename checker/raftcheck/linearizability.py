@@ -24,6 +24,7 @@ from raftcheck.model import (
     always,
     sometimes,
 )
+from raftcheck.model.system import noticing
 from raftcheck.oracle.history import UNKNOWN, KeyValue, Model, Operation, Register
 
 __all__ = [
@@ -135,21 +136,18 @@ class RecordCalls(NoticingScenario):
     """The scenario that records the outputs `Invoke` and `Return`. `inner` is a scenario of your own, if any."""
 
     def __init__(self, inner: Scenario | None = None) -> None:
-        self._inner = inner
+        self._inner = None if inner is None else noticing(inner)
         self.initial = CallHistory((), () if inner is None else inner.initial)
 
     def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
         events = tuple((pid, output) for output in step.outputs if isinstance(output, Invoke | Return))
-        inner: Value = None if self._inner is None else (pid, before, input, step)
-        if isinstance(self._inner, NoticingScenario):
-            inner = self._inner.notice(pid, before, input, step)
+        inner = None if self._inner is None else self._inner.notice(pid, before, input, step)
         return (events, inner) if events or inner is not None else None
 
     def update(self, ghost: CallHistory, notice: Any) -> Value:
         (calls, inner), (events, seen) = ghost, notice
         if self._inner is not None and seen is not None:
-            own = self._inner
-            inner = own.update(inner, seen) if isinstance(own, NoticingScenario) else own.observe(inner, *seen)
+            inner = self._inner.update(inner, seen)
             if inner is FORBID or inner is None:
                 return inner
         for pid, output in events:

@@ -39,7 +39,9 @@ ALLOWED = {
     "raftcheck.cli": {"raftcheck", "raftimpl"},
     "raftproof_pytest": {"raftcheck.model", "raftcheck.oracle"},
     "raftcheck.linearizability": {"raftcheck.model", "raftcheck.oracle.history"},
-    "raftcheck": {"raftcheck.model", "raftcheck.explore", "raftcheck.report", "raftcheck.version"},
+    "raftcheck.pages": {"raftspec", "raftimpl", "raftcheck.model", "raftcheck.explore", "raftcheck.explain",
+                        "raftcheck.report", "raftcheck.raft", "raftcheck.oracle", "raftcheck.pages"},
+    "raftcheck": {"raftcheck.model", "raftcheck.pages", "raftcheck.explore", "raftcheck.report", "raftcheck.version"},
 }  # fmt: skip
 """Who may import what of ours; the longest matching prefix counts."""
 

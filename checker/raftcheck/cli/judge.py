@@ -20,10 +20,13 @@ from raftcheck.oracle.history.picture import require_picture
 from raftcheck.oracle.judgement import Judgement, document_of
 from raftcheck.oracle.lockstep.adapter import RESPONSE_TIMEOUT_S
 from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
+from raftcheck.oracle.lockstep.schedules import read_schedule
 from raftcheck.oracle.trace.api import FORMATS as TRACE_FORMATS
 from raftcheck.oracle.trace.api import judge_trace
 from raftcheck.oracle.trace.judge import RULES
 from raftcheck.oracle.trace.network import NETWORKS
+from raftcheck.pages.page import html
+from raftcheck.pages.recordings import history_page, schedule_page
 from raftcheck.raft.rules import variant_name, variant_options
 
 HELP = (
@@ -100,7 +103,8 @@ def history(
             progress=progress,
         )
     if picture:
-        write_file(Path(picture), picture_of(judgement, picture))
+        is_svg = picture.lower().endswith(".svg")
+        write_file(Path(picture), picture_of(judgement) if is_svg else html(history_page(judgement)))
     return report(judgement, json)
 
 
@@ -162,7 +166,9 @@ def lockstep(
     answer_seconds: Annotated[
         float, o.option("Timeout for one answer of the peer. Time in which it waits for a CPU does not count.")
     ] = RESPONSE_TIMEOUT_S,
-    save: Annotated[Path | None, o.option("File for the shortest rejected schedule and its trace.", "FILE")] = None,
+    save: Annotated[
+        Path | None, o.option("File for the shortest rejected schedule; FILE.html draws it.", "FILE")
+    ] = None,
     replay: Annotated[
         Path | None, o.option("Only repeat the schedule in this file, written by --save.", "FILE")
     ] = None,
@@ -209,6 +215,8 @@ def lockstep(
             strict=strict,
             spares=spares,
         )
+    if save and save.is_file() and "saved" in judgement.details:
+        write_file(Path(f"{save}.html"), html(schedule_page(read_schedule(save))))
     return report(judgement, json)
 
 

@@ -21,8 +21,8 @@ ClickException = next(base for base in typer.BadParameter.__mro__ if base.__name
 """The base of typer's errors for invalid arguments. Its module depends on the version of typer."""
 
 COMMANDS = (
-    "check", "simulate", "mutants", "failures", "torture", "prove", "replay", "spec", "vectors", "serve", "cluster",
-    "snapshot", "judge",
+    "check", "explore", "simulate", "mutants", "failures", "torture", "prove", "replay", "spec", "vectors",
+    "serve", "cluster", "snapshot", "judge",
 )  # fmt: skip
 SUBCOMMANDS = {"judge": ("history", "trace", "lockstep"), "snapshot": ("status", "restore")}
 

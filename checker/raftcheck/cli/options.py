@@ -30,7 +30,7 @@ MaxSecondsOption = Annotated[float | None, option("Stop after this time.")]
 MaxMemoryOption = Annotated[str | None, option("Stop at this memory use, such as 500M.", "SIZE")]
 JsonOption = Annotated[str | None, option("Write the result as JSON to a file, or to stdout.", "FILE|-")]
 SaveOption = Annotated[
-    Path | None, option("Folder for counterexamples: JSON for raftproof replay, ITF, Mermaid diagrams.", "DIR")
+    Path | None, option("Folder for counterexamples: HTML, JSON for replay and explore, ITF, Mermaid.", "DIR")
 ]
 
 UNITS = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}

@@ -10,7 +10,7 @@ from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.raft import counterexample
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.labels import RaftLabels
-from raftcheck.raft.rules import split_name, variant_name, variant_text
+from raftcheck.raft.rules import variant_text
 from raftcheck.report import counterexample_text
 
 
@@ -25,7 +25,7 @@ def replay(
     """
     read = counterexample.load(file)
     replayed = counterexample.replay(read, rules)
-    variant = variant_text(variant_name(split_name(read.mutant)[0], rules)).removeprefix(", ") or "the implementation"
+    variant = variant_text(counterexample.variant_of(read, rules)).removeprefix(", ") or "the implementation"
     typer.echo(f"Executed {file} on {variant}: {Bounds.from_dict(read.bounds).in_words()}.")
     if replayed.impossible is not None:
         event = read.events[replayed.impossible - 1]

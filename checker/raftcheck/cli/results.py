@@ -9,6 +9,8 @@ import typer
 
 from raftcheck.cli.output import json_text, write_file, write_json
 from raftcheck.explore import Counterexample, Result, Simulation
+from raftcheck.pages.page import html
+from raftcheck.pages.raft import RaftNarrator
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.counterexample import recorded
 from raftcheck.raft.labels import RaftLabels
@@ -33,7 +35,8 @@ def report(
         _, rules = split_name(mutant)
         command = ["raftproof", "replay", str(saved), *variant_options(rules)]
         repeat = shlex.join(command) if saved else "give --save DIR for a file to replay"
-        typer.echo(f"\n{counterexample_text(found, LABELS)}\n\nTo repeat it: {repeat}")
+        see = f"To see it: open {saved.with_suffix('.html')}\n" if saved else ""
+        typer.echo(f"\n{counterexample_text(found, LABELS)}\n\n{see}To repeat it: {repeat}")
 
 
 def recorded_and_saved(
@@ -41,7 +44,7 @@ def recorded_and_saved(
 ) -> tuple[dict[str, Any], Path | None]:
     """Return a counterexample as JSON values, and its file.
 
-    In the folder, if there is one, write NAME.json (to replay), NAME.itf.json and NAME.mmd.
+    In the folder, if there is one, write NAME.json (to replay), NAME.html, NAME.itf.json and NAME.mmd.
     """
     document = recorded(found, bounds, mutant, __version__)
     if folder is None:
@@ -51,4 +54,5 @@ def recorded_and_saved(
     write_file(path, json_text(document))
     write_file(folder / f"{name}.itf.json", json_text(itf_document(found, LABELS)))
     write_file(folder / f"{name}.mmd", mermaid(found, LABELS))
+    write_file(folder / f"{name}.html", html(RaftNarrator(bounds, mutant, found.violated).report(found)))
     return document, path

@@ -80,6 +80,14 @@ NETWORKS: dict[Network, NetworkClass] = {
 }
 
 
+def in_flight(network: Network, contents: Contents) -> list[Envelope]:
+    """Return all messages, in an order that keeps that of each queue and does not depend on hashes."""
+    items = sorted(contents, key=repr)
+    if network is Network.ORDERED:
+        return [Envelope(to, sender, message) for (to, sender), messages in items for message in messages]
+    return [envelope for envelope, count in items for _ in range(count)] if network is Network.UNORDERED else items
+
+
 def size(network: Network, contents: Contents) -> int:
     """Return the number of messages in flight."""
     if network is Network.LOSSY_DUPLICATING:

@@ -55,7 +55,13 @@ On an ORDERED network, all messages behind it wait too.
 """
 
 
-START: Final = "START"
+class Start(enum.Enum):
+    """The type of START."""
+
+    START = "START"
+
+
+START: Final = Start.START
 """The input that a scenario sees for a process that starts with messages or outputs."""
 
 

@@ -88,6 +88,23 @@ class NoticingScenario(ABC):
         return ghost if notice is None else self.update(ghost, notice)
 
 
+class NoticeEverything(NoticingScenario):
+    """A plain scenario in two parts: the notice is the whole step."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self._scenario, self.initial = scenario, scenario.initial
+
+    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
+        return pid, before, input, step
+
+    def update(self, ghost: Any, notice: Any) -> Value:
+        return self._scenario.observe(ghost, *notice)
+
+
+def noticing(scenario: Scenario) -> NoticingScenario:
+    return scenario if isinstance(scenario, NoticingScenario) else NoticeEverything(scenario)
+
+
 @dataclass(frozen=True)
 class System:
     """A closed system of processes; pids are the positions in `processes`.

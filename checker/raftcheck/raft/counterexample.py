@@ -94,19 +94,28 @@ def load(path: Path) -> Recorded:
     return read
 
 
-def replay(read: Recorded, rules: str | None = None) -> Replayed:
-    """Replay a recorded counterexample on the implementation, with its mutant if it names one.
+def variant_of(read: Recorded, rules: str | None) -> str | None:
+    """Return the name of the variant that executes a recorded counterexample.
 
     Own `rules` must be given again, because a file must not choose the code that runs. Raises ModelError.
     """
     mutant, saved_rules = split_name(read.mutant)
     if saved_rules and not rules:
         raise ModelError(f"this counterexample needs own rules: if you trust that code, give --rules {saved_rules}")
+    return variant_name(mutant and mutant_named(mutant).name, rules)
+
+
+def events_of(read: Recorded) -> list[Event]:
     bounds = Bounds.from_dict(read.bounds)
-    variant = variant_named(variant_name(mutant and mutant_named(mutant).name, rules))
+    return [_event(event, bounds) for event in read.events]
+
+
+def replay(read: Recorded, rules: str | None = None) -> Replayed:
+    """Replay a recorded counterexample on the implementation or on own rules, with its mutant if it names one."""
+    bounds, variant = Bounds.from_dict(read.bounds), variant_named(variant_of(read, rules))
     claims = [] if read.property == RAISED else [claim_named(read.property, bounds, variant)]
     semantics = Semantics(raft_system(bounds, variant))
-    events = [_event(event, bounds) for event in read.events]
+    events = events_of(read)
     executed = execute(semantics, events)
     if executed is None:
         possible = next(n for n in range(len(events)) if execute(semantics, events[: n + 1]) is None)

@@ -129,12 +129,19 @@ class Refinement:
 
     def refusal(self, before: Node, input: ModelInput | Deliver, step: Step) -> Refused | None:
         """Return why the specification refuses a step; None if it allows it."""
-        found = observed(before, input, step)
-        restarted = visible(found.restarted) if found.restarted else None
-        return self._judge(
-            found._replace(
-                before=visible(found.before), after=visible(found.after), restarted=restarted, voters=self._voters
-            )
+        return self._judge(self._visible(observed(before, input, step)))
+
+    def actions(self, before: Node, input: ModelInput | Deliver, step: Step) -> list[str]:
+        """Return the names of the actions that a step consists of, each once; none if it is refused."""
+        try:
+            return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
+        except Refused:
+            return []
+
+    def _visible(self, step: Observed) -> Observed:
+        before, received, after, sends, restarted, _ = step
+        return Observed(
+            visible(before), received, visible(after), sends, restarted and visible(restarted), self._voters
         )
 
     def explanation(self, before: Node, input: ModelInput | Deliver, step: Step) -> str | None:
@@ -175,8 +182,8 @@ class Refinement:
             return refused
         return None
 
-    def _explain(self, observed: Observed) -> None:
-        """Take the actions that a step consists of. Raises Refused if one is not possible."""
+    def _explain(self, observed: Observed) -> list[str]:
+        """Take and return the actions that a step consists of. Raises Refused if one is not possible."""
         before, received, after, sends, restarted, voters = observed
         name, first = self._names[before.id], members_of(core.Configuration(voters))
         sequence = ActionSequence(self._actions, name, self._server(before, first))
@@ -199,6 +206,7 @@ class Refinement:
             sequence.restart(restarted.commit_index, 0, first)
             state = msgspec.convert(trace.state_record(self._names, restarted), TraceState)
             require_equal(sequence, state, log_of(restarted.log.entries))
+        return sequence.taken
 
     def _server(self, state: core.ServerState, first: TraceConfiguration) -> Server:
         """Return the server as the specification's actions see it; `first` is the first configuration."""

@@ -116,12 +116,17 @@ def counted(number: int, noun: str) -> str:
 
 def counterexample_text(found: Counterexample, labels: Labels, ghost: bool = False) -> str:
     """Return a counterexample as text: the property, each event with its changes and messages, the reason."""
+    lines = [f"{found.violated} is violated after {counted(found.length, 'step')}:", *event_lines(found, labels, ghost)]
+    return "\n".join([*lines, *([ending_text(found)] if found.explanation else [])])
+
+
+def ending_text(found: Counterexample) -> str:
+    """Return how a counterexample ends, with its explanation."""
     end = f"Step {found.length}" if found.length else "At the start"
     if found.loop_start is not None:
         repeats = found.loop_start < found.length
         end = f"Steps {found.loop_start + 1} to {found.length} repeat for ever" if repeats else "Nothing more happens"
-    lines = [f"{found.violated} is violated after {counted(found.length, 'step')}:", *event_lines(found, labels, ghost)]
-    return "\n".join([*lines, *([f"{end}: {found.explanation}"] if found.explanation else [])])
+    return f"{end}: {found.explanation or 'the property is false'}"
 
 
 def event_lines(found: Counterexample, labels: Labels, ghost: bool = False) -> Iterator[str]:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from raftcheck.model import ModelError
 from raftcheck.oracle.history import ClientEvent, HistoryJudgement, KeyValue, judge_history
-from raftcheck.oracle.history.picture import MAX_DRAWN, picture
+from raftcheck.oracle.history.picture import MAX_DRAWN, picture, require_picture
 from tests.conftest import ROOT
 from tests.oracle.history.simulated import WORLDS, faulty
 
@@ -38,7 +38,7 @@ def examined(name: str, form: str) -> HistoryJudgement:
 
 
 def test_the_impossible_operation_is_marked() -> None:
-    svg = picture(examined("stale-read.log", "jepsen"), "p.svg")
+    svg = picture(examined("stale-read.log", "jepsen"))
     found = bars(svg)
     assert [text for styles, text in found if "impossible" in styles] == ["process 1: read -> 1 (lines 5-6)"]
     assert len([text for styles, text in found if "needed" in styles]) == 3
@@ -48,7 +48,7 @@ def test_the_impossible_operation_is_marked() -> None:
 
 
 def test_unknown_outcomes_are_dashed_and_points_follow_the_order() -> None:
-    svg = picture(examined("unknown-write-seen-much-later.log", "jepsen"), "p.svg")
+    svg = picture(examined("unknown-write-seen-much-later.log", "jepsen"))
     assert [text for styles, text in bars(svg) if "unknown" in styles] == ["process 0: write 7 -> ? (lines 1-2)"]
     order = points(svg)
     assert order == sorted(order)
@@ -58,28 +58,18 @@ def test_unknown_outcomes_are_dashed_and_points_follow_the_order() -> None:
 
 
 def test_only_the_failing_key_is_drawn() -> None:
-    svg = picture(examined("appends-in-the-wrong-order.txt", "porcupine"), "p.svg")
+    svg = picture(examined("appends-in-the-wrong-order.txt", "porcupine"))
     assert bars(svg)
     assert not [text for _, text in bars(svg) if '"b"' in text]
-
-
-def test_a_page_has_picture_and_report() -> None:
-    page = picture(examined("stale-read.log", "jepsen"), "p.html")
-    assert page.startswith("<!doctype html>")
-    assert "<svg" in page
-    assert "can one of these be left out: no" in page
-    assert "http" not in page.replace("http://www.w3.org/2000/svg", "")
 
 
 def test_texts_are_escaped() -> None:
     evil = '</title><script>alert("1")</script>\x00&'
     events = [ClientEvent("invoke", evil, "get", key=evil), ClientEvent("ok", evil, "get", key=evil, result=evil)]
     judgement = judge_history(events, model=KeyValue())
-    for name in ("p.svg", "p.html"):
-        text = picture(judgement, name)
-        assert "<script" not in text
-        assert "\x00" not in text
-    ElementTree.fromstring(picture(judgement, "p.svg"))
+    assert "<script" not in picture(judgement)
+    assert "\x00" not in picture(judgement)
+    ElementTree.fromstring(picture(judgement))
 
 
 @pytest.mark.thorough
@@ -89,7 +79,7 @@ def test_a_large_history_is_cut_to_what_can_be_read() -> None:
         events += [ClientEvent("invoke", 1, "write", value=number), ClientEvent("ok", 1, "write", value=number)]
     events += [ClientEvent("invoke", 2, "read"), ClientEvent("ok", 2, "read", result=7)]
     judgement = judge_history(events, model=WORLDS["register"].model)
-    svg = picture(judgement, "p.svg")
+    svg = picture(judgement)
     found = bars(svg)
     assert len(found) == MAX_DRAWN
     assert [text for styles, text in found if "impossible" in styles] == ["process 2: read -> 7 (line 0-)"]
@@ -102,7 +92,7 @@ def test_a_large_history_is_cut_to_what_can_be_read() -> None:
 def test_every_picture_is_xml_with_a_bar_for_each_operation(name: str, seed: int) -> None:
     random = Random(seed)
     judgement = judge_history(faulty(WORLDS[name], random, 8, 3), model=WORLDS[name].model)
-    found = bars(picture(judgement, "p.svg"))
+    found = bars(picture(judgement))
     explanation = judgement.explanation
     assert sum("impossible" in styles for styles, _ in found) == (explanation is not None)
     if explanation:
@@ -113,4 +103,4 @@ def test_every_picture_is_xml_with_a_bar_for_each_operation(name: str, seed: int
 
 def test_other_names_are_refused(tmp_path: Path) -> None:
     with pytest.raises(ModelError, match=r"should end with \.svg or \.html"):
-        picture(examined("stale-read.log", "jepsen"), tmp_path / "p.png")
+        require_picture(tmp_path / "p.png")

@@ -1,6 +1,6 @@
 """Draw a history: operations as bars over time, one row for each process, and the moments when they took effect.
 
-The picture is an SVG, or an HTML page with the report; both support light and dark mode.
+The picture is an SVG for light and dark mode. `raftcheck.pages` draws the same scene as HTML.
 """
 
 from collections.abc import Mapping
@@ -40,12 +40,7 @@ svg { font: 11px ui-monospace, Menlo, Consolas, monospace; --ink: #1c2733; --pap
 .order { fill: var(--point); font-size: 9px; text-anchor: middle; }
 """
 
-PAGE_STYLE = """
-:root { color-scheme: light dark; } body { font: 15px system-ui, sans-serif; margin: 2em; }
-pre { white-space: pre-wrap; } figure { margin: 0; overflow-x: auto; }
-"""
-
-KINDS = {".svg": "svg", ".html": "html", ".htm": "html"}
+SUFFIXES = (".svg", ".html", ".htm")
 
 
 @dataclass(frozen=True)
@@ -60,19 +55,14 @@ class Scene:
     left_out: int = 0
 
 
-def picture(judgement: HistoryJudgement, target: str | Path) -> str:
-    """Return the picture for a file as SVG or HTML, depending on its name. Raises ModelError for other names."""
-    require_picture(target)
-    svg = svg_of(scene_of(judgement))
-    if KINDS[Path(target).suffix.lower()] == "svg":
-        return ElementTree.tostring(svg, encoding="unicode") + "\n"
-    page = ElementTree.tostring(page_of(judgement, svg), encoding="unicode", method="html")
-    return f"<!doctype html>\n{page}\n"
+def picture(judgement: HistoryJudgement) -> str:
+    """Return the content of an SVG file."""
+    return ElementTree.tostring(svg_of(scene_of(judgement)), encoding="unicode") + "\n"
 
 
 def require_picture(target: str | Path | None) -> None:
     """Raise ModelError unless a file name ends with .svg, .html or .htm."""
-    if target is not None and Path(target).suffix.lower() not in KINDS:
+    if target is not None and Path(target).suffix.lower() not in SUFFIXES:
         raise ModelError(f"invalid picture name {target}: it should end with .svg or .html")
 
 
@@ -170,16 +160,3 @@ def shortened(text: str, width: float) -> str:
     """Return a text, shortened to a width in pixels."""
     most = max(1, int(width / CHARACTER))
     return text if len(text) <= most else text[: most - 1] + "…"
-
-
-def page_of(judgement: HistoryJudgement, svg: Element) -> Element:
-    title, *report = str(judgement).splitlines()
-    root = Element("html", lang="en")
-    head, body = add(root, "head"), add(root, "body")
-    add(head, "meta", charset="utf-8")
-    add(head, "title", title)
-    add(head, "style").text = PAGE_STYLE
-    add(body, "h1", title)
-    add(body, "figure").append(svg)
-    add(body, "pre", "\n".join(report))
-    return root

@@ -29,12 +29,14 @@ def judge_trace(
     *,
     allow: Collection[str] = (),
     strict: bool = False,
+    observe: Callable[[StepJudge | EtcdJudge, str], None] | None = None,
 ) -> Judgement:
     """Judge the recorded trace of a cluster; `file` may be "-" for stdin.
 
     `network` is the kind of network between the servers; by default the one named in the trace, or the least reliable.
     Steps that differ from the specification, but break no promise of Raft, are listed; those of the rules `allow` are
     accepted. The first other one is rejected if `strict`, and always in the format etcd.
+    `observe` is called after each line, with the judge and the line.
     `progress` is called with the number of events and the seconds. The time is linear in the number of events, memory
     is bounded. Raises UnreadableError, with the line, for an invalid trace.
     """
@@ -51,6 +53,8 @@ def judge_trace(
         try:
             for text in lines:
                 rejection = judge.line(lines, text)
+                if observe:
+                    observe(judge, text)
                 if rejection is not None:
                     break
                 if progress and lines.number % PROGRESS_EVERY == 0:

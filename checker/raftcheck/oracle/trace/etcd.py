@@ -95,6 +95,11 @@ class EtcdJudge:
         self.checked = 0
         self.differences: dict[tuple[str, str], Difference] = {}
 
+    def log_of(self, server: str) -> Log:
+        """Return the log of a server; the first one, if the trace allows several."""
+        alternatives = self._nodes[server].alternatives if server in self._nodes else []
+        return alternatives[0].server.log if alternatives else Log()
+
     def line(self, lines: Lines, text: str) -> Rejection | None:
         """Judge the event in a line. Raises UnreadableError if it is invalid, UndecidedError if it cannot be judged."""
         event = read_event(lines, text, HANDLERS)

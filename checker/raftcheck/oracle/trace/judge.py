@@ -80,6 +80,9 @@ class StepJudge:
         taken = ", ".join(f"{name} {count:,}" for name, count in sorted(self._taken.items()))
         return {"servers": len(self._servers), "actions": taken or "none"}
 
+    def log_of(self, server: str) -> Log:
+        return self._servers[server].log if server in self._servers else Log()
+
     def members(self, server: str) -> frozenset[str]:
         """Return the members of the cluster, as a server knows them."""
         configuration = self._servers[server].configuration

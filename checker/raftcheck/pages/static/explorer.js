@@ -1,0 +1,145 @@
+// The live explorer. The address is the behaviour; the server executes it, and lists the possible next steps.
+import { Diagram, byId, el, fill, onKeys, onNewWidth } from "./diagram.js";
+import { showPosition, showState } from "./panel.js";
+
+/** @type {Page} */
+let page = JSON.parse(byId("data").textContent ?? "");
+/** The longest behaviour of each branch that was visited, the latest first.
+ * @type {PageStep[][]} */
+let branches = [];
+let showsMinor = false;
+let questions = 0;
+
+/** @param {PageStep[]} steps */
+const addressOf = (steps) => steps.map((step) => step.id).join(".");
+
+/** @param {PageStep[]} steps */
+const linkTo = (steps) => `#${addressOf(steps) || "start"}`;
+
+/** @param {PageStep[]} steps @param {PageStep[]} longer */
+const isPrefix = (steps, longer) => steps.every((step, index) => step.id === longer[index]?.id);
+
+/** @param {PageStep[]} steps */
+function go(steps) {
+  fill("answer");
+  location.hash = linkTo(steps);
+}
+
+/** Move along the current branch.
+ * @param {number} steps */
+const move = (steps) => () => go(branches[0].slice(0, Math.max(0, page.steps.length + steps)));
+
+/** Return the server's answer; null after an error, or if a newer question was asked.
+ * @param {{address: string, condition?: string}} question */
+async function ask(question) {
+  const number = ++questions;
+  let error = "The explorer does not answer. Is it still running?";
+  try {
+    const response = await fetch("ask", { method: "POST", body: JSON.stringify(question) });
+    const text = await response.text();
+    if (number !== questions) return null;
+    if (response.ok) return JSON.parse(text);
+    error = text;
+  } catch (cause) {
+    console.warn(cause);
+  }
+  fill("answer", el("span", { class: "bad" }, error));
+  byId("answer").scrollIntoView({ block: "nearest" });
+  return null;
+}
+
+async function load() {
+  const loaded = await ask({ address: location.hash.replace(/^#(start$)?/, "") });
+  if (!loaded) return;
+  const top = byId("next").getBoundingClientRect().top;
+  const hadFocus = byId("diagram").contains(document.activeElement);
+  page = loaded;
+  draw();
+  if (!hadFocus) return;
+  scrollBy(0, byId("next").getBoundingClientRect().top - top); // the choices stay under the pointer
+  byId("next-title").focus();
+}
+
+function draw() {
+  const { steps } = page;
+  const current = branches.find((branch) => isPrefix(steps, branch)) ?? steps;
+  const others = branches.filter((branch) => !isPrefix(branch, current));
+  branches = [current, ...others];
+  const options = (page.options ?? []).filter((step) => showsMinor || !step.is_minor);
+  const diagram = new Diagram(page, [null, ...options]);
+  diagram.draw((count) => linkTo(steps.slice(0, count)));
+  const title = options.length ? "Choose the next step" : "Nothing new can happen";
+  fill("next",
+    el("div", { class: "row possible" },
+      el("span"), diagram.drawing(steps.length + 1), el("h2", { id: "next-title", tabindex: -1 }, title)),
+    el("ul", { id: "options", "aria-labelledby": "next-title" }, options.map((step, index) =>
+      el("li", {}, withPreview(diagram.row("button", { "data-id": step.id }, step, steps.length + 2 + index), step)))),
+    minorSwitch());
+  fill("branches", others.length > 0 && [el("h2", {}, "Other branches"), el("ul", {}, others.map(branchItem))]);
+  showPosition(page, steps.length, current.length > steps.length);
+}
+
+/** @param {HTMLElement} button @param {PageStep} step */
+function withPreview(button, step) {
+  button.onclick = () => go([...page.steps, step]);
+  // Not on "pointerenter": after a click, a new button under a resting pointer would hide the result.
+  button.onpointermove = button.onfocus = () => showState(page, [...page.steps, step], true);
+  button.onpointerleave = button.onblur = () => showState(page, page.steps);
+  return button;
+}
+
+function minorSwitch() {
+  const count = (page.options ?? []).filter((step) => step.is_minor).length;
+  const button = el("button", { id: "minor", "aria-expanded": `${showsMinor}` },
+    `${showsMinor ? "Hide" : "Show"} losses and steps with little effect (${count})`);
+  button.onclick = () => {
+    showsMinor = !showsMinor;
+    draw();
+    byId("minor").focus();
+  };
+  return count > 0 && button;
+}
+
+/** @param {PageStep[]} steps */
+function branchItem(steps) {
+  const { lane, text } = steps[steps.length - 1];
+  return el("li", {}, el("a", { href: linkTo(steps) }, `Step ${steps.length}: ${page.lanes[lane]} ${text}`));
+}
+
+/** @param {number} rows */
+const focusOption = (rows) => () => {
+  const buttons = [...byId("next").querySelectorAll("button")];
+  buttons[Math.max(0, buttons.findIndex((button) => button === document.activeElement) + rows)]?.focus();
+};
+
+/** @param {Event} event */
+async function search(event) {
+  event.preventDefault();
+  const progress = el("span", { "aria-hidden": true });
+  const timer = setInterval(async () => progress.replaceChildren(await (await fetch("progress")).text()), 500);
+  fill("answer", "Searching… ", progress);
+  byId("stop").hidden = false;
+  const condition = /** @type {HTMLInputElement} */ (byId("condition")).value;
+  const way = await ask({ address: addressOf(page.steps), condition });
+  clearInterval(timer);
+  if (progress.isConnected) fill("answer", way?.text ?? "The search was stopped.");
+  byId("stop").hidden = !byId("answer").textContent?.startsWith("Searching");
+  if (way?.address) location.hash = way.address;
+}
+
+fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward.");
+fill("goals", page.goals.map((value) => el("option", { value })));
+byId("search").hidden = false;
+byId("search").onsubmit = search;
+byId("stop").onclick = load; // any other question stops the search
+byId("back").onclick = move(-1);
+byId("forward").onclick = move(1);
+onKeys({
+  ArrowUp: focusOption(-1), ArrowDown: focusOption(1), ArrowLeft: move(-1), ArrowRight: move(1),
+  Home: move(-Infinity), End: move(Infinity),
+});
+onNewWidth(draw);
+addEventListener("hashchange", load);
+draw();
+if (location.hash) load();
+else history.replaceState(null, "", linkTo(page.steps));

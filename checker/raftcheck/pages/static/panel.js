@@ -1,0 +1,129 @@
+// The state after a step: processes, logs, messages and properties. Changes by that step are marked.
+import { byId, colour, el, fill, statesAfter } from "./diagram.js";
+
+const MAX_ENTRIES = 10; // of longer logs, the end is shown
+const unfolded = new Set(["messages"]);
+
+/** Show the state after some steps. The last one may be a preview.
+ * @param {Page} page @param {PageStep[]} steps */
+export function showState(page, steps, isPreview = false) {
+  const step = steps.at(-1);
+  const number = page.skipped + steps.length;
+  fill("position-text", isPreview ? "If this happens" : number ? `After step ${number}` : "At the start");
+  fill("state",
+    page.start[0]?.fields ? fieldTable(page, steps) : serverTable(page, steps),
+    step?.actions && el("p", { id: "actions" }, el("b", {}, "In the specification: "), step.actions.join(", ")),
+    step?.detail && el("p", { class: "detail" }, step.detail),
+    propertyList(page, steps),
+    !isPreview && messageList(page, steps));
+}
+
+/** Mark a step as the current one, and tell screen readers.
+ * @param {Page} page @param {number} count @param {boolean} canGoForward */
+export function showPosition(page, count, canGoForward) {
+  const row = document.getElementById(`step-${count}`);
+  document.querySelector("[aria-current]")?.removeAttribute("aria-current");
+  row?.setAttribute("aria-current", "step");
+  byId("back").ariaDisabled = `${count === 0}`; // a button that is really disabled would lose the focus
+  byId("forward").ariaDisabled = `${!canGoForward}`;
+  showState(page, page.steps.slice(0, count));
+  fill("announcement", `${byId("position-text").textContent}. ${row?.querySelector(".text")?.textContent ?? ""}`);
+}
+
+/** @param {unknown} old @param {unknown} now */
+const compared = (old, now) =>
+  (old === now ? `${now}` : [el("mark", {}, `${now}`), old !== undefined && el("small", {}, ` was ${old}`)]);
+
+/** @param {PageStep | undefined} step @param {number} lane @param {number} index */
+const isFault = (step, lane, index) =>
+  step?.notes?.some(({ places }) => places.some((place) => place[0] === lane && place[1] === index));
+
+/** Return a table row for each process.
+ * @param {Page} page @param {PageStep[]} steps @param {(old: Picture, now: Picture, lane: number) => Child} cells */
+function processRows(page, steps, cells) {
+  const [step, before] = [steps.at(-1), statesAfter(page, steps.slice(0, -1))];
+  return statesAfter(page, steps).map((now, lane) => el("tr", { class: step?.lane === lane && "moved" },
+    el("th", { scope: "row" }, page.lanes[lane], isFault(step, lane, 0) && el("span", { class: "bad" }, " ✗")),
+    cells(before[lane], now, lane)));
+}
+
+/** @param {Page} page @param {PageStep[]} steps */
+function fieldTable(page, steps) {
+  return el("table", {}, el("tbody", {}, processRows(page, steps, (old, now) =>
+    el("td", { class: "fields" }, el("dl", {}, Object.entries(now.fields ?? {}).map(([name, value]) =>
+      el("div", {}, el("dt", {}, name), el("dd", {}, compared(old.fields?.[name], value)))))))));
+}
+
+/** @param {Page} page @param {PageStep[]} steps */
+function serverTable(page, steps) {
+  const step = steps.at(-1);
+  const [wasCommitted, committed] = [steps.at(-2), step]
+    .map((each) => ({ role: "", term: 0, log: each?.committed, commit: Infinity }));
+  /** @type {Picture[]} */
+  const states = [...statesAfter(page, steps.slice(0, -1)), ...statesAfter(page, steps), committed];
+  const last = Math.max(...states.map(({ log = [], offset = 0 }) => offset + log.length));
+  const indexes = Array.from({ length: Math.min(last, MAX_ENTRIES) }, (_, back) => last - back).reverse();
+  /** @param {Picture} old @param {Picture} now @param {number} lane */
+  const log = (old, now, lane) =>
+    el("td", { class: "log" }, el("ol", {}, indexes.map((index) => entry(old, now, index, isFault(step, lane, index)))));
+  const numbers = last > 99 ? `entries ${indexes[0]} to ${last}` : el("ol", {}, indexes.map((n) => el("li", {}, `${n}`)));
+  return el("table", { id: "servers", class: indexes.length > 4 && "compact" },
+    el("thead", {}, el("tr", {},
+      ["server", "role", "term", "vote"].map((text) => el("th", { scope: "col" }, text)),
+      el("th", { scope: "col", class: "log", "aria-label": "log" }, last ? numbers : "log"))),
+    el("tbody", {},
+      processRows(page, steps, (old, now, lane) => [
+        el("td", { class: "role" }, compared(old.role, now.role)),
+        el("td", {}, compared(old.term, now.term)),
+        el("td", {}, compared(old.vote ?? "–", now.vote ?? "–")),
+        log(old, now, lane),
+      ]),
+      Boolean(committed.log?.length) &&
+        el("tr", {}, el("th", { scope: "row", colspan: 4 }, "ever committed"), log(wasCommitted, committed, -1))));
+}
+
+/** @param {Picture} old @param {Picture} now @param {number} index */
+function entry(old, now, index, isFaulty = false) {
+  if (index <= (now.offset ?? 0)) return el("li", { class: "entry snapshot", title: `entry ${index}: in a snapshot` }, "▪");
+  const [before, after] = [old, now].map(({ log = [], offset = 0 }) => log[index - offset - 1]);
+  if (!before && !after) return null;
+  const [wasCommitted, isCommitted] = [old, now].map(({ commit = 0 }) => index <= commit);
+  const [term, command] = after ?? before;
+  const isChanged = `${before}` !== `${after}` || wasCommitted !== isCommitted;
+  const facts = [isCommitted && "committed", after ? isChanged && "changed" : "deleted", isFaulty && "faulty"];
+  const title = [`entry ${index} of term ${term}`, command, ...facts].filter(Boolean).join(", ");
+  return el("li", { class: ["entry", ...facts], style: `--term: ${colour(term)}`, title, "aria-label": title },
+    el("b", {}, `${term}`), el("span", {}, command));
+}
+
+/** A section that stays open or closed from step to step.
+ * @param {string} id @param {Child} summary @param {Child[]} items */
+function foldable(id, summary, items) {
+  const details = el("details", { id, open: unfolded.has(id) }, el("summary", {}, summary), el("ul", {}, items));
+  details.addEventListener("toggle", () => (details.hasAttribute("open") ? unfolded.add(id) : unfolded.delete(id)));
+  return items.length > 0 && details;
+}
+
+/** @param {Page} page @param {PageStep[]} steps */
+function propertyList(page, steps) {
+  const properties = Object.entries(page.properties).map(([name, title]) =>
+    ({ name, title, step: 1 + steps.findIndex(({ notes = [] }) => notes.some((note) => note.property === name)) }));
+  const broken = properties.filter(({ step }) => step).map(({ name }) => name);
+  const summary = broken.length
+    ? el("span", { class: "bad" }, `✗ Broken: ${broken.join(", ")}`)
+    : `✓ ${properties.length} ${properties.length === 1 ? "property holds" : "properties hold"} so far`;
+  return foldable("properties", summary, properties.map(({ name, title, step }) =>
+    el("li", { title, class: step > 0 && "bad" }, step ? `✗ ${name}, in step ${step}` : `✓ ${name}`)));
+}
+
+/** The messages that have not arrived yet, newest first. A broadcast is one line.
+ * @param {Page} page @param {PageStep[]} steps */
+function messageList(page, steps) {
+  const arrived = new Set(steps.map((step) => step.message));
+  const waiting = page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));
+  const lines = [...Map.groupBy(waiting, ({ sent, source, text }) => `${sent} ${source} ${text}`).values()].reverse();
+  return foldable("messages", `${waiting.length} ${waiting.length === 1 ? "message" : "messages"} in flight`,
+    lines.map((group) => el("li", {},
+      el("b", {}, `${page.lanes[group[0].source]} → ${group.map(({ to }) => page.lanes[to]).join(" ")}`),
+      el("span", {}, group[0].text))));
+}
