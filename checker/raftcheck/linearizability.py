@@ -4,6 +4,7 @@ Clients report their operations as outputs of their steps, the scenario `RecordC
 judges them with a sequential model of the oracle, such as `Register`.
 """
 
+import dataclasses
 from collections.abc import Hashable, Sequence
 from functools import cache
 from typing import Any, NamedTuple
@@ -185,6 +186,12 @@ def has_linearization(model: Model, calls: Sequence[RecordedCall]) -> bool:
         if model.functions and call.operation.function not in model.functions:
             known = ", ".join(sorted(model.functions))
             raise ModelError(f"the {model.name} model has no function {call.operation.function!r}: expected {known}")
+        if (
+            isinstance(model, Register | KeyValue)
+            and call.operation.function in ("read", "get", "delete")
+            and call.operation.value is not None
+        ):
+            raise ModelError(f"{call.operation}: this function has no value; for a key, give None and then the key")
         model.check(call.operation, call.result)
     by_key = not model.together and all([*(model.keys(c.operation) or ())] == [c.operation.key] for c in calls)
     groups = {frozenset(c for c in calls if not by_key or c.operation.key == call.operation.key) for call in calls}
@@ -203,13 +210,16 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
         return has_linearization(model, calls)
 
-    return always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
+    claim = always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
+    return dataclasses.replace(claim, witness=dataclasses.replace(answered(), name=f"{name!r} has an answer to judge"))
 
 
-def answered(function: str) -> Property:
-    """Claim that an operation with this function is sometimes answered. A silent store is linearizable, too."""
+def answered(function: str | None = None) -> Property:
+    """Claim that an operation, with this function or any, is sometimes answered."""
 
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
-        return any(call.operation.function == function and call.result is not UNKNOWN for call in calls)
+        return any(function in (None, call.operation.function) and call.result is not UNKNOWN for call in calls)
 
-    return sometimes(f"A {function} is answered", holds, "cluster", view=lambda _: None, ghost_view=calls_in)
+    return sometimes(
+        f"A {function or 'request'} is answered", holds, "cluster", view=lambda _: None, ghost_view=calls_in
+    )

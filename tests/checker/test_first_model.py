@@ -126,6 +126,23 @@ def test_endless_replies_end_a_covering_search(limit: dict[str, int], monkeypatc
     assert ("max_states" if limit else "bound your resends") in explore(alone(process), [], **limit).limit
 
 
+@pytest.mark.thorough
+def test_a_queue_that_grows_without_a_loop() -> None:
+    echo = Mine(
+        lambda _, input: Step(0, [Send(0, m) for m in {"a": "ab", "b": "a"}[input.message]]),
+        Step(0, [Send(0, "a")]),
+        (),
+    )
+    assert "bound your resends" in explore(alone(echo, network=Network.ORDERED, lossy=False), []).warning
+
+
+@pytest.mark.parametrize("mode", ["covering", "exact", "merging"])
+@pytest.mark.parametrize("bad", [(1, 1, 0, 0, 1, 0, 0), (0, 0, 1, 1, 0, 0, 1)])
+def test_a_property_may_name_some_of_many_symmetric_processes(bad: tuple[int, ...], mode: Mode) -> None:
+    system = replace(alone(Mine()), processes=[Mine()] * 4 + [Mine()] * 3, relabel=lambda value, names: value)
+    assert explore(system, [always("p", lambda states, _: states != bad, "cluster")], mode=mode).verdict == "violated"
+
+
 def test_messages_of_the_start_arrive_in_every_engine() -> None:
     system, claims = alone(Mine(initial=Step(0, [Send(0, "hi")]), inputs=())), [always("Zero", (0).__eq__)]
     results = [simulate(system, claims, seed=1), *(explore(system, claims, mode=mode) for mode in MODES)]

@@ -48,7 +48,7 @@ def test_the_verdict_is_that_of_trying_every_order(history: list[tuple[int, str,
         else:
             open_calls[pid] = {"start": time, "end": inf, "function": function, "value": value, "key": key}
             calls.append(open_calls[pid])
-            recorded = with_output(recorded, pid, Invoke(function, value, key))
+            recorded = with_output(recorded, pid, Invoke(function, value if function == "write" else None, key))
     assert has_linearization(Register(), recorded) == any(map(is_legal, permutations(calls)))
 
 
@@ -88,5 +88,8 @@ def test_mistakes_are_named() -> None:
         verdict(Client((1, "read")), None)
     with pytest.raises(ModelError, match="no function 'get': expected cas, read, write"):
         verdict(Client((0, "get")), RecordCalls())
+    with pytest.raises(ModelError, match="for a key, give None"):
+        verdict(Client((0, "read", "k")), RecordCalls())
+    assert explore(System([Cell()], scenario=RecordCalls()), [linearizable(Register())]).verdict == "vacuous"
     with pytest.raises(ModelError, match="without an open operation"):
         with_output((), 0, Return())

@@ -158,7 +158,9 @@ def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
         output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
         result = explore(system, [claim])
         holds = rf"No error has been found.* {result.states} distinct states found, 0 states left"
-        expected = {"holds": holds, "violated": "Deadlock reached|Temporal propert.* violated"}[result.verdict]
+        expected = {"holds": holds, "violated": "Deadlock reached|Temporal propert.* violated"}[
+            result.properties[0].status
+        ]
         assert re.search(expected, output, re.DOTALL), output
 
 
@@ -189,6 +191,7 @@ class Moves:
         ([Moves("ab", "bz", "za")], leads_to("p", "b".__eq__, "z".__eq__), "HOLDS"),
         ([Moves("ab"), Moves("az")], leads_to("p", "b".__eq__, "z".__eq__), "VIOLATED"),
         ([Moves("az", "zb")], leads_to("p", "b".__eq__, "z".__eq__), "VIOLATED"),
+        ([Moves("az")], leads_to("p", "B".__eq__, "z".__eq__), "VACUOUS"),
         ([Moves("ab", "ba")], no_deadlock(), "HOLDS"),
         ([Moves("ab", "bb")], no_deadlock(), "Step 1: no process can do anything"),
         ([Moves("az")] * 2, no_deadlock(unless="z".__eq__), "HOLDS"),

@@ -1,5 +1,6 @@
 """Merged states contain all reachable states, and unreachable ones never decide a verdict."""
 
+import sys
 from dataclasses import replace
 from typing import Any
 
@@ -118,6 +119,17 @@ def test_unreachable_states_decide_nothing(checked: Property, verdict: str, note
     result = explore(COIN, [checked], mode="merging", progress=reports.append)
     assert (result.verdict, result.mode) == (verdict, "covering" if note else "merging")
     assert note in "".join(report.note for report in reports)
+
+
+class EndlessCoin(Coin):
+    def step(self, state: Any, input: Any) -> Step | None:
+        return Step(state | {len(state)}) if len(state or ()) > 1 else super().step(state, input)
+
+
+def test_endless_unreachable_states_are_left_to_covering_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys.modules[MergingSearch.__module__], "MAX_SET_SIZE", 100)
+    result = explore(replace(COIN, processes=[EndlessCoin()]), [], mode="merging")
+    assert (result.verdict, result.mode) == ("holds", "covering")
 
 
 class Counter:

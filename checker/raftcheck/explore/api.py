@@ -59,7 +59,8 @@ def explore(
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise ModelError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
-    properties = tuple(properties)
+    properties = (properties,) if isinstance(properties, Property) else tuple(properties)
+    properties = (*properties, *filter(None, (getattr(checked, "witness", None) for checked in properties)))
     require_distinct_names(properties)
     limits = Limits(max_states, max_depth, max_seconds, max_memory)
     can_cover = system.network is Network.LOSSY_DUPLICATING and not any(p.kind.needs_all_states for p in properties)
@@ -107,7 +108,10 @@ def _check_behaviours(search: Search) -> None:
     claims = [claim for claim in search.monitor.properties if claim.kind in kinds]
     if claims and search.visited_all and not (search.limit or search.counterexample):
         search.watch.round += 1
-        behaviours = Behaviours(search.semantics, search.watch)
+        try:
+            behaviours = Behaviours(search.semantics, search.watch)
+        except LimitError as error:
+            raise LimitError(f"{error}, in the graph for liveness and deadlock, which has no symmetry") from error
         search.counterexample = next(filter(None, map(behaviours.violation, claims)), None)
 
 

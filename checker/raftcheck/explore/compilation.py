@@ -22,7 +22,7 @@ from raftcheck.model import Send, Step, System, recoverable
 LOAD_AFTER_S, COMPILE_AFTER_S = 0.1, 2.0
 """Processor time in plain Python before machine code is loaded from the cache, or compiled."""
 
-ANNOUNCEMENT = "compiling the explorer, once on this machine; the search continues slowly until then"
+ANNOUNCEMENT = "compiling the explorer, once on this machine; until then the search is slow, and has no time limit"
 
 LOADED: set[str] = set()
 """Modes whose machine code this process has loaded."""

@@ -134,5 +134,5 @@ def _fill(graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetr
 
 
 def _violated(claims: Sequence[Evaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
-    renamed = [symmetry.state(state, symmetry.permutations[number]) for number in (0, *symmetry.state_probes)]
+    renamed = [symmetry.state(state, names) for names in symmetry.permutations]
     return tuple(claim.property.name for claim in claims if not all(map(claim.is_true_everywhere, renamed)))

@@ -9,9 +9,10 @@ import numpy as np
 
 from raftcheck.explore.columns import Array, Column, Interner
 from raftcheck.explore.monitor import Monitor
-from raftcheck.explore.symmetry import Symmetry, inverse
+from raftcheck.explore.symmetry import inverse
 from raftcheck.explore.tables import Tables
 from raftcheck.model import Kind, Property, Value
+from raftcheck.model.system import require_hashable
 
 BATCH = 1 << 17
 
@@ -42,7 +43,9 @@ class View:
             return
         first, count = self._number_of.count, self._renamed.count
         for value in range(first, count):
-            self._number_of.append(self._seen.number(self._view(self._value(value))))
+            seen = self._view(self._value(value))
+            require_hashable(seen, "the view of a property")
+            self._number_of.append(self._seen.number(seen))
         for numbers in self._number_of.array[self._renamed.array[first:count]]:
             self._signature_of.append(self._signatures.number(numbers.tobytes()))
 
@@ -68,9 +71,9 @@ class View:
 class PropertyJudge:
     """One property of process states, with the cached results of its predicate."""
 
-    def __init__(self, checked: Property, tables: Tables, renamings: Sequence[int]) -> None:
+    def __init__(self, checked: Property, tables: Tables) -> None:
         self.property = checked
-        self._tables, self._renamings = tables, renamings
+        self._tables, self._renamings = tables, range(len(tables.symmetry.permutations))
         self.states = View(lambda node: tables.nodes.values[node][1], checked.view, tables.renamed_nodes)
         self.ghosts = View(tables.ghosts.values.__getitem__, checked.ghost_view, tables.renamed_ghosts)
         self._done: set[bytes] = set()
@@ -127,12 +130,11 @@ class PropertyJudge:
 
 
 class Judge:
-    """Judges combinations under several renamings, as predicates may depend on names."""
+    """Judges combinations under all renamings, as predicates may depend on names."""
 
-    def __init__(self, tables: Tables, symmetry: Symmetry, monitor: Monitor) -> None:
+    def __init__(self, tables: Tables, monitor: Monitor) -> None:
         self._monitor = monitor
-        renamings = [0, *symmetry.state_probes]
-        self._judges = [PropertyJudge(checked, tables, renamings) for checked in monitor.state_properties]
+        self._judges = [PropertyJudge(checked, tables) for checked in monitor.state_properties]
 
     def judge(self, combinations: Array, depth: int) -> Broken | None:
         """Judge combinations, given as rows; return one that breaks a property, if any."""

@@ -12,7 +12,7 @@ All values are numbered, sets too. Functions of these numbers are cached.
 """
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from functools import cache, partial
 from itertools import permutations, product
 from typing import Any, NamedTuple
@@ -33,10 +33,12 @@ from raftcheck.explore.simulate import Walk
 from raftcheck.explore.symmetry import Symmetry, inverse
 from raftcheck.explore.tables import FORBIDDEN, BrokenStepError, Tables
 from raftcheck.model import Deliver, Kind, ModelError, Property, System, Value
+from raftcheck.model.system import require_hashable
 
 Numbers = tuple[int, ...]
 
 WATCH_EVERY = 256
+MAX_SET_SIZE = 10_000
 
 MAX_WALKS, MAX_WALK_STEPS = 20_000, 100
 """Limits of the random search for witnesses."""
@@ -59,6 +61,12 @@ class Exit(NamedTuple):
     sent: Numbers
 
 
+def require_small(items: Collection[int]) -> None:
+    """Raise OverflowError for a set that may grow without end: unreachable states need not be finite."""
+    if len(items) > MAX_SET_SIZE:
+        raise OverflowError(f"a process has more than {MAX_SET_SIZE:,} states or messages")
+
+
 class Sets(Interner[Numbers]):
     """Numbered sets of nodes, or of messages. `renamed_items` has the renamings of their items."""
 
@@ -67,7 +75,8 @@ class Sets(Interner[Numbers]):
         self.union = cache(lambda one, other: self.of({*self.values[one], *self.values[other]}))
         self.renamed = cache(lambda one, renaming: self.of(renamed_items.array[self.values[one], renaming].tolist()))
 
-    def of(self, items: Iterable[int]) -> int:
+    def of(self, items: Collection[int]) -> int:
+        require_small(items)
         return self.number(tuple(sorted(items)))
 
 
@@ -93,6 +102,7 @@ class LocalSearch:
         staying.update(queue)
         taken: set[Effect] = set()
         for node in queue:  # it grows during the loop
+            require_small(queue)
             of_inputs, of_message = self._effects(node)
             for effect in set(filter(None, (*of_inputs, *map(of_message, messages)))) - taken:
                 taken.add(effect)
@@ -151,6 +161,7 @@ class LocalSearch:
         tables = self._tables
         _, state = tables.nodes.values[node]
         summary = self._summarize(None if before is None else self._summaries.values[before], state)
+        require_hashable(summary, "summarize")
         if summary not in self._summaries:
             tables.number_orbit(self._summaries, self.renamed_summaries, summary, tables.symmetry.value)
         return self._summaries.number(summary)
@@ -159,12 +170,12 @@ class LocalSearch:
 class MergedJudge:
     """Evaluates a property of states for every combination of nodes, once for each distinct view."""
 
-    def __init__(self, checked: Property, tables: Tables, node_sets: Sets) -> None:
-        self.property, self._sets = checked, node_sets
-        self._judge = judge = PropertyJudge(checked, tables, [0, *tables.symmetry.state_probes])
+    def __init__(self, checked: Property, tables: Tables, node_sets: Sets, tick: Callable[[], None]) -> None:
+        self.property, self._sets, self._tick = checked, node_sets, tick
+        self._judge = judge = PropertyJudge(checked, tables)
         self._distinct = cache(lambda nodes: node_sets.of({*map(judge.states.representative, node_sets.values[nodes])}))
         self._ghost, self._finds_in = cache(judge.ghosts.representative), cache(self._evaluate)
-        self._is_wanted = cache(partial(self._judge.is_ever, checked.kind is Kind.SOMETIMES))
+        self._is_wanted = cache(self._ask)
 
     def finds(self, nodes: Numbers, ghost: int) -> bool:
         """Return whether a merged state has a violation of a claim, or a witness."""
@@ -172,6 +183,10 @@ class MergedJudge:
             return self._finds_in(tuple(map(self._distinct, nodes)), self._ghost(ghost))
         count = 1 if self.property.over == "process" else 2
         return any(map(self._finds_in, permutations(map(self._distinct, nodes), count)))
+
+    def _ask(self, argument: Numbers) -> bool:
+        self._tick()
+        return self._judge.is_ever(self.property.kind is Kind.SOMETIMES, argument)
 
     def _evaluate(self, nodes: Numbers, *ghost: int) -> bool:
         return any(map(self._is_wanted, product(*[self._sets.values[each] for each in nodes], *zip(ghost))))
@@ -203,7 +218,9 @@ class MergingSearch:
         self.undecided: str | None = None
         self.visited_all = False
         self._local = LocalSearch(self.tables, system.summarize, self._tick)
-        self._judges = [MergedJudge(p, self.tables, self._local.node_sets) for p in self.monitor.state_properties]
+        self._judges = [
+            MergedJudge(p, self.tables, self._local.node_sets, self._tick) for p in self.monitor.state_properties
+        ]
         self._merged: dict[Numbers, tuple[Numbers, Numbers]] = {}  # ghost and summaries -> nodes and inboxes
         self._grown: dict[Numbers, None] = {}  # keys of the states to expand, in order
         self._least_names = cache(self._renamings_to_least)

@@ -150,7 +150,7 @@ class CompiledSearch:
         self.visited_all = False
         self.counterexample: Counterexample | None = None
         self._processes = len(system.processes)
-        self._judge = Judge(self.tables, self.symmetry, self.monitor)
+        self._judge = Judge(self.tables, self.monitor)
         self._threads = Threads(workers)
         self._outputs: list[Any] = []
         self._compilation = Compilation(self.mode, self.watch)

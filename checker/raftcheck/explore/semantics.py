@@ -21,8 +21,7 @@ from raftcheck.model import (
     System,
     Value,
 )
-
-UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
+from raftcheck.model.system import UNHASHABLE, is_hashable, require_hashable
 
 
 class Successor(NamedTuple):
@@ -190,22 +189,13 @@ def ghost_after(answer: Value) -> Value | None:
     """
     if answer is None:
         raise ModelError("the scenario returned None after a step: return the ghost, or FORBID to exclude the step")
-    if not is_hashable(answer):
-        raise ModelError(f"the scenario has the ghost {answer!r}, {UNHASHABLE}")
+    require_hashable(answer, "the scenario")
     return None if answer is FORBID else answer
 
 
 def may_lose(system: System) -> bool:
     """Return whether losing a message is an event. On a set, it is just never delivered."""
     return system.lossy and system.network is not Network.LOSSY_DUPLICATING
-
-
-def is_hashable(value: Any) -> bool:
-    try:
-        hash(value)
-    except TypeError:
-        return False
-    return True
 
 
 def call_text(process: Process, method: str, *arguments: Any) -> str:
@@ -228,8 +218,11 @@ def fault_of(step: Any) -> str | None:
 
 def execute_start(process: Process, pid: int) -> Step:
     """Return the start of a process as a step. Raises ModelError if it is invalid."""
-    start = process.initial(pid)
-    step = Step(start.state, tuple(start.sends), tuple(start.outputs)) if isinstance(start, Step) else Step(start)
+    try:
+        start = process.initial(pid)
+        step = Step(start.state, tuple(start.sends), tuple(start.outputs)) if isinstance(start, Step) else Step(start)
+    except TypeError as error:
+        raise ModelError(f"{call_text(process, 'initial', pid)}: {describe(error)}") from error
     if fault := fault_of(step):
         raise ModelError(f"{call_text(process, 'initial', pid)} {fault}")
     return step

@@ -219,9 +219,9 @@ def explained(found: Counterexample, properties: Sequence[Property]) -> Countere
         return found
     if claim.over != "step":
         broken = next((each for each in ARGUMENTS[claim.over](found.states[-1]) if not claim.predicate(*each)), None)
-        return replace(found, explanation=claim.explain(*claim.viewed(*broken))) if broken else found
+        return replace(found, explanation=claim.explanation(*broken)) if broken else found
     if not found.steps or found.steps[-1] is None:
         return found
     pid, input, _ = found.events[-1]
     before = found.states[found.length - 1].processes[pid]
-    return replace(found, explanation=claim.explain(before, input, found.steps[-1]))
+    return replace(found, explanation=claim.explanation(before, input, found.steps[-1]))

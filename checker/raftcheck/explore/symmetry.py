@@ -20,11 +20,8 @@ REMEDY = (
 MAX_RENAMINGS = 1 << 16
 """The tables store the number of a renaming in 16 bits."""
 
-ALL_STEPS_UP_TO, ALL_STATES_UP_TO = 4, 5
-"""Up to this many interchangeable processes, steps are executed and states are judged under every renaming.
-
-Steps judged by predicates that may depend on process names follow the limit for states.
-"""
+MAX_PROBES = 23
+"""Up to this many other renamings, those of four processes, each step is executed under all of them."""
 
 
 def compose(second: Permutation, first: Permutation) -> Permutation:
@@ -54,9 +51,9 @@ def renamings(system: System) -> Iterator[Permutation]:
 class Symmetry:
     """All renamings of a system's processes; only the identity if symmetry is not used.
 
-    The identity is number 0 in `permutations`. Every step is executed again under `step_probes`, and every state judged
-    again under `state_probes`. These are the numbers of all renamings of a small system, and of all exchanges of two
-    processes in a larger one. `tells_steps_apart` says that predicates over steps may depend on process names.
+    The identity is number 0 in `permutations`. Every step is executed again under `step_probes`: the numbers of all
+    other renamings of a small system, and of all exchanges of two processes in a larger one. With `tells_steps_apart`,
+    predicates over steps may depend on process names, so all renamings are used.
     """
 
     def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
@@ -69,9 +66,7 @@ class Symmetry:
         self._products: dict[int, list[int]] = {}
         everything = [*range(1, len(self.permutations))]
         exchanges = [n for n in everything if sum(pid != to for pid, to in enumerate(self.permutations[n])) == 2]
-        most_for_steps = ALL_STATES_UP_TO if tells_steps_apart else ALL_STEPS_UP_TO
-        self.step_probes = everything if len(everything) < factorial(most_for_steps) else exchanges
-        self.state_probes = everything if len(everything) < factorial(ALL_STATES_UP_TO) else exchanges
+        self.step_probes = everything if tells_steps_apart or len(everything) <= MAX_PROBES else exchanges
 
     def products(self, first: int) -> list[int]:
         """Return the numbers of the compositions of renaming `first` with each renaming after it."""

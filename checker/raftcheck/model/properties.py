@@ -45,6 +45,7 @@ class Property:
     - `symmetric`: whether a predicate over steps is independent of process names.
     - `explain`: takes the arguments of the predicate, and returns in words why they break the property.
     - `trigger`, `unfair`: see `leads_to` and `eventually`.
+    - `witness`: a `sometimes` property without which this one says nothing; `explore` checks it too.
     """
 
     name: str
@@ -58,10 +59,14 @@ class Property:
     explain: Explanation | None = None
     trigger: Predicate | None = None
     unfair: Predicate | None = None
+    witness: "Property | None" = None
 
     def __post_init__(self) -> None:
-        if not self.name.strip() or self.name == RAISED:
+        if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
             raise ValueError(f"a property cannot be named {self.name!r}: give it a name of its own")
+        for function in (self.judge, *filter(None, (self.view, self.ghost_view, self.explain, self.unfair))):
+            if not callable(function):
+                raise ValueError(f"property {self.name!r}: expected a function, not {function!r}")
         if self.over not in get_args(Scope):
             raise ValueError(f"property {self.name!r}: over={self.over!r} is none of {', '.join(get_args(Scope))}")
         if self.over == "step" and self.kind.needs_all_states:
@@ -103,6 +108,13 @@ class Property:
         if answer is NotImplemented or callable(answer) or isinstance(answer, Iterator | Awaitable):
             raise ModelError(f"the predicate of {self.name!r} returned {answer!r}: expected True or False")
         return bool(answer)
+
+    def explanation(self, *arguments: Any) -> str | None:
+        """Return why the predicate is false for these arguments. An error in `explain` must not hide the violation."""
+        try:
+            return self.explain(*self.viewed(*arguments)) if self.explain else None
+        except Exception as error:
+            return f"explain raised {type(error).__name__}: {error}"
 
     def _seen(self, state: Any) -> Any:
         return self.view(state) if self.view else state
@@ -179,6 +191,9 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
     deliverable is delivered in the end. So a LOSSY_DUPLICATING network only delays messages here; other lossy networks
     may lose all. An input or Deliver for which `unfair(input)` is true need never happen: use this for crashes.
+
+    As in TLA+, only steps that change the state or the network count. So a process cannot avoid its other inputs by
+    repeating a message on a LOSSY_DUPLICATING network: declare those inputs unfair.
     """
     return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
 
@@ -188,8 +203,8 @@ def leads_to(
 ) -> Property:
     """Claim that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
 
-    Both are about the same process or pair. Fairness is that of `eventually`.
+    Both are about the same process or pair. Fairness is that of `eventually`. If the trigger is never true, the verdict
+    is "vacuous".
     """
-    if not callable(trigger):
-        raise ValueError(f"property {name!r}: invalid trigger {trigger!r}: expected a function")
-    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair)
+    witness = sometimes(f"The trigger of {name!r} occurs", trigger, over)
+    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, witness=witness)

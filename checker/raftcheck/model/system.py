@@ -37,6 +37,22 @@ class ModelError(Exception):
     """The model or the request is invalid; the text names the error and its solution."""
 
 
+UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
+
+
+def is_hashable(value: Any) -> bool:
+    try:
+        hash(value)
+    except TypeError:
+        return False
+    return True
+
+
+def require_hashable(value: Any, source: str) -> None:
+    if not is_hashable(value):
+        raise ModelError(f"{source} returned {value!r}, {UNHASHABLE}")
+
+
 class Prohibition(enum.Enum):
     """The type of FORBID."""
 
@@ -118,7 +134,7 @@ class System:
 
     `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
     the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
-    cannot change a verdict. `relabel` must rename summaries too.
+    cannot cause a wrong verdict. `relabel` must rename summaries too.
     """
 
     processes: Sequence[Process]
@@ -142,6 +158,8 @@ class System:
             for method in ("initial", "inputs", "step"):
                 if not hasattr(process, method):
                     raise ModelError(f"process {pid} ({type(process).__name__}) has no method {method}")
+        if isinstance(self.scenario, type):
+            raise ModelError(f"the scenario is a class: expected an object, such as {self.scenario.__name__}()")
         if self.scenario is not None and self.scenario.initial is None:
             raise ModelError("a scenario's ghost cannot be None; begin with () instead")
         if not isinstance(self.network, Network):

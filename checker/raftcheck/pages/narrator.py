@@ -147,7 +147,7 @@ class Narrator:
                 held = not taken or all(claim.predicate(*each) for each in ARGUMENTS[claim.over](before))
                 seen = list(ARGUMENTS[claim.over](after)) if held else []
             if broken := next((each for each in seen if not claim.predicate(*each)), None):
-                text = (claim.explain and claim.explain(*claim.viewed(*broken))) or claim.source
+                text = claim.explanation(*broken) or claim.source
                 yield self.with_evidence(Note(claim.name, f"This step breaks {claim.name}.", text), after, earlier)
 
     # Methods for subclasses

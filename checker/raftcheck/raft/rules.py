@@ -16,7 +16,9 @@ from raftimpl.core.raft import Raft
 def variant_name(mutant: str | None, rules: str | None) -> str | None:
     """Return the name for the options --mutant and --rules. Raises ModelError for invalid rules."""
     if rules is not None:
-        import_rules(rules)
+        own = import_rules(rules)
+        if all(getattr(own, rule) is method for rule, method in vars(Raft).items() if callable(method)):
+            print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
     return "+".join(filter(None, (mutant, rules))) or None
 
 
@@ -55,10 +57,11 @@ def import_rules(name: str) -> type[Raft]:
     if str(Path.cwd()) not in sys.path:
         sys.path.append(str(Path.cwd()))
     try:
-        found = getattr(import_module(module), attribute)
+        loaded = import_module(module)
+        found = getattr(loaded, attribute, None)
         if isinstance(found, type) and issubclass(found, Raft):
             found(3, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
             return found
     except (Exception, SystemExit) as error:
         raise ModelError(f"cannot load --rules {name}: {describe(error)}") from error
-    raise ModelError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft")
+    raise ModelError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft in {loaded}")
