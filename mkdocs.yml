@@ -51,6 +51,7 @@ nav:
   - Home: README.md
   - Tutorials:
       - Check a cluster: check.md
+      - Step through a cluster: explorer.md
       - Run a cluster: run.md
       - Judge a history: judge.md
   - How to:
@@ -73,6 +74,7 @@ nav:
       - The specification of Raft: specification.md
       - Performance: performance.md
   - Explanation:
+      - Four behaviours to know: stories.md
       - Architecture: architecture.md
       - How exploration works: exploration.md
       - How the server works: server.md

@@ -1,13 +1,24 @@
 """Hooks of the site: help of the commands, the Python API, short names of tests."""
 
 import re
+import shlex
+from pathlib import Path
 from typing import Any
 
 import typer
 
-from raftcheck.cli.main import program
+from raftcheck.cli.main import main, program
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
+STORY = re.compile(r"```sh\nraftproof (explore [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
+FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
+
+
+def on_post_build(config: Any) -> None:
+    """Execute the commands of stories.md, which write the embedded pages."""
+    for command, name in STORY.findall(Path(config.docs_dir, "stories.md").read_text(encoding="utf-8")):
+        if main([*shlex.split(command.replace("\\\n", "")), str(Path(config.site_dir, name))]):
+            raise RuntimeError(f"cannot write {name}")
 
 
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
@@ -17,6 +28,9 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     match page.file.src_uri:
         case "commands.md":
             return markdown + commands()
+        case "stories.md":
+            page.meta["hide"] = ["navigation", "toc"]
+            return STORY.sub(lambda found: f"{FRAME.format(found[2])}\n\n{found[0].partition('```text')[0]}", markdown)
         case "claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "python.md":

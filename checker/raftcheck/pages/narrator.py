@@ -124,11 +124,13 @@ class Narrator:
     def _step(self, id: str, before: GlobalState, taken: Successor, earlier: list[PageStep]) -> PageStep:
         event, after = taken.event, taken.state or before
         text = event_text(self.labels, event).removeprefix(f"{self.names[event.pid]} ")
-        shown = PageStep(event.pid, "input", text, self.picture(after.processes[event.pid]), id=id, is_key=True)
+        shown = PageStep(
+            event.pid, "input", text, self.picture(after.processes[event.pid]), id=id, is_key=not event.envelope
+        )
         if event.envelope:
             shown.kind, shown.message = "loss" if event.lost else "receive", int(id[1:])
         if taken.error:
-            shown.notes = [Note(RAISED, "This step raises an exception.", describe(taken.error))]
+            shown.notes = [Note(RAISED, "This step raises an exception", describe(taken.error))]
         else:
             shown.notes = list(self._notes(before, taken, earlier))
         shown.is_minor = (event.lost or after == before) and not shown.notes
@@ -148,7 +150,7 @@ class Narrator:
                 seen = list(ARGUMENTS[claim.over](after)) if held else []
             if broken := next((each for each in seen if not claim.predicate(*each)), None):
                 text = claim.explanation(*broken) or claim.source
-                yield self.with_evidence(Note(claim.name, f"This step breaks {claim.name}.", text), after, earlier)
+                yield self.with_evidence(Note(claim.name, f"This step breaks {claim.name}", text), after, earlier)
 
     # Methods for subclasses
 

@@ -103,7 +103,7 @@ class RaftNarrator(Narrator):
 
     def with_evidence(self, note: Note, state: GlobalState, earlier: list[PageStep]) -> Note:
         if note.property == NAME:
-            note.title = "Raft forbids this."
+            note.title = "Raft forbids this"
         elif note.property in EVIDENCE:
             arguments: Any = state.processes, state.ghost, earlier
             note.text, note.places = next(EVIDENCE[note.property](*arguments), (note.text, []))

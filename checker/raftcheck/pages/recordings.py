@@ -80,9 +80,9 @@ class TraceWindow:
     def _step(self, page: Page, judged: JudgedStep, before: Picture | None) -> PageStep:
         step = judged.step
         shown = PageStep(page.lanes.index(judged.server), "input", "", self._picture(judged), detail=str(step))
-        shown.notes = [Note("", f"This step differs from {each.rule}.", each.reason) for each in judged.differences]
+        shown.notes = [Note("", f"This step differs from {each.rule}", each.reason) for each in judged.differences]
         if isinstance(step, EtcdEvent):
-            shown.text, shown.is_key = step.name, step.msg is None
+            shown.text, shown.is_key = step.name, step.name in ("BecomeLeader", "Commit")
             shown.badge = step.state.term if step.name == "BecomeLeader" else None
             messages: list[tuple[trace.Message | EtcdMessage | None, bool]] = [(step.msg, step.name.startswith("Send"))]
         else:
@@ -126,10 +126,10 @@ class TraceWindow:
 def add_rejection(page: Page, rule: str, reason: str) -> None:
     """Mark the last step as the one that breaks a rule."""
     page.title = f"Step {page.skipped + len(page.steps)} breaks {rule}"
-    page.paragraphs.insert(0, reason)
     for step in page.steps[-1:]:
+        page.paragraphs.insert(0, f"Server {page.lanes[step.lane]}: {reason}.")
         others = [note for note in step.notes if note.text != reason]
-        step.notes = [Note(rule, f"This step breaks {rule}.", reason, [(step.lane, 0)]), *others]
+        step.notes = [Note(rule, f"This step breaks {rule}", reason, [(step.lane, 0)]), *others]
 
 
 def trace_page(path: Path, format: FormatName, end: int | None = None) -> Page:
@@ -196,8 +196,8 @@ def history_page(judgement: HistoryJudgement) -> Page:
         step.badge = order.get(call.number) if at == call.invoked else None
         page.steps.append(step)
         if judgement.rejection and call.number == scene.impossible and at >= (call.completed or 0):
-            step.notes = [Note("Linearizability", "This is impossible.", judgement.rejection.reason, [(step.lane, 0)])]
-            page.paragraphs.append(f"Step {len(page.steps)} is impossible: {judgement.rejection.reason}")
+            step.notes = [Note("Linearizability", "This is impossible", judgement.rejection.reason, [(step.lane, 0)])]
+            page.paragraphs.append(f"Step {len(page.steps)} is impossible: {judgement.rejection.reason}.")
     left_out = scene.left_out + len(scene.calls) - len(calls)
     page.paragraphs.append(
         "A bar is an operation."

@@ -101,7 +101,7 @@ export class Diagram {
     fill("lanes", el("span"), el("span", {}, lanes.map((name) => el("b", { title: name }, name))));
     fill("steps", steps.map((step, index) =>
       el("li", {}, this.row("a", { href: linkTo(index + 1), id: `step-${index + 1}` }, step, index + 1))));
-    fill("footer", footer);
+    fill("footer", footer.includes("\n") ? el("details", {}, el("summary", {}, "The full report"), footer) : footer);
   }
 
   /** Return row `number`, counted from 1: its number, its drawing and its sentence.
@@ -114,7 +114,7 @@ export class Diagram {
       el("span", { class: "number", "aria-hidden": !isTaken }, isTaken ? `${this.page.skipped + number}` : "+"),
       this.drawing(number),
       el("span", { class: "text" }, `${this.page.lanes[step.lane]} ${step.text} `, notes.map(({ title, text }) =>
-        el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title} `), isTaken && text))));
+        el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title}${isTaken && text ? ":" : ""} `), isTaken && text))));
   }
 
   /** @param {number} number */

@@ -56,7 +56,7 @@ async function load() {
   page = loaded;
   draw();
   if (!hadFocus) return;
-  scrollBy(0, byId("next").getBoundingClientRect().top - top); // the choices stay under the pointer
+  if (top > innerHeight / 3) scrollBy(0, byId("next").getBoundingClientRect().top - top); // the choices stay in view
   byId("next-title").focus();
 }
 
