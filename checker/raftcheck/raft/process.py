@@ -8,6 +8,7 @@ recovered from a snapshot, and properties and refinement can refer to complete l
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
 from functools import lru_cache
 from types import UnionType
 from typing import Any
@@ -96,8 +97,10 @@ class RaftProcess:
         kinds = [core.Membership.VOTER, core.Membership.REMOVED, *[core.Membership.LEARNER] * self.bounds.learners]
         for server in range(self.bounds.all_servers):
             for change in (core.Change(server, kind) for kind in kinds):
-                if self.raft.configuration_after(leader, change) not in (None, members):
-                    yield core.ClientRequest(None, change)
+                with suppress(Exception):  # if a rule raises, the step raises too, and that is reported with its path
+                    if self.raft.configuration_after(leader, change) in (None, members):
+                        continue
+                yield core.ClientRequest(None, change)
 
     def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
         """Execute one step of the core and its outputs."""
