@@ -218,7 +218,7 @@ def test_in_json_they_are_refused_however_many_they_are(levels: int) -> None:
 
 NOT_SUPPORTED = [
     ("Maintenance/Downgrade", rpc.DowngradeRequest(), "raftproof: not supported: downgrading a cluster"),
-    ("Maintenance/Alarm", rpc.AlarmRequest(action=1), "raftproof: not supported: no alarm can be raised by hand"),
+    ("Maintenance/Alarm", rpc.AlarmRequest(action=1), "raftproof: not supported: other alarms than NOSPACE"),
 ]
 
 

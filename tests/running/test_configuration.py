@@ -129,8 +129,11 @@ FAULTS: list[tuple[dict[str, object], str]] = [
     ({"log_level": "loud"}, "invalid --log-level 'loud': expected one of debug, info, warn, error"),
     ({"election_timeout": "soon"}, "test: Expected `int`, got `str` - at `$.election-timeout`"),
     ({"colour": "red"}, "test: Object contains unknown field `colour`"),
-    ({"max_txn_ops": 1}, "test: Object contains unknown field `max-txn-ops`"),
-    ({"client_transport_security": {"cert-file": "c"}}, "unknown field `client-transport-security`"),
+    ({"client_transport_security": {"auto-tls": True}}, "--auto-tls is not supported"),
+    ({"peer_cert_allowed_cn": "s1"}, "--peer-cert-allowed-cn is not supported"),
+    ({"auto_compaction_retention": "1d"}, "invalid --auto-compaction-retention '1d': expected a duration"),
+    ({"auto_compaction_mode": "revision", "auto_compaction_retention": "1h"}, "expected a number of revisions"),
+    ({"listen_metrics_urls": "https://localhost:1"}, "requires --cert-file"),
 ]
 
 
@@ -139,11 +142,6 @@ def test_invalid_options_are_named(options: dict[str, object], text: str) -> Non
     with pytest.raises(ConfigurationError) as raised:
         configured(**options)
     assert text in str(raised.value)
-
-
-def test_environment_variables_are_not_read(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("ETCD_NAME", "other")
-    assert configured().me.name == "default"
 
 
 def in_file(text: str) -> ServerOptions:

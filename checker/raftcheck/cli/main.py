@@ -14,6 +14,7 @@ from typing import Annotated, Any
 import typer
 
 from raftcheck.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, INTERRUPTED_BY_TYPER, USAGE_ERROR
+from raftcheck.cli.serve import translate_arguments
 from raftcheck.model import ModelError
 from raftcheck.version import __version__
 
@@ -74,16 +75,14 @@ def options(version: Annotated[bool, typer.Option("--version", help="Print the v
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the program; return its exit code."""
-    prepare_process(is_server=arguments is None and sys.argv[1:2] == ["serve"])
-    if arguments is None and sys.argv[1:2] == ["check"]:
-        # The process ends with its search. Collecting gigabytes of small objects first would take a minute.
-        gc.disable()
-        atexit.register(gc.freeze)
+    prepare_process("".join(sys.argv[1:2]) if arguments is None else None)
     try:
         asked = list(sys.argv[1:] if arguments is None else arguments)
         if asked[:1] == ["--version"]:
             typer.echo(f"raftproof {__version__}")
             return 0
+        if asked[:1] == ["serve"]:
+            asked = translate_arguments(asked)
         code = program(asked)(args=asked, prog_name="raftproof", standalone_mode=False)
     except ModelError as error:
         return print_error(str(error))
@@ -108,13 +107,17 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return int(code or 0)
 
 
-def prepare_process(is_server: bool) -> None:
+def prepare_process(command: str | None) -> None:
     """Replace characters that the terminal does not have. Let signals stop a server that is still loading."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="replace")
-    for number in (signal.SIGTERM, signal.SIGINT) if is_server else ():
+    for number in (signal.SIGTERM, signal.SIGINT) if command == "serve" else ():
         signal.signal(number, lambda *_: os._exit(0))
+    if command == "check":
+        # The process ends with its search. Collecting gigabytes of small objects first would take a minute.
+        gc.disable()
+        atexit.register(gc.freeze)
 
 
 def print_error(message: str) -> int:

@@ -1,12 +1,19 @@
 """`raftproof serve`: run one server of a cluster."""
 
+import os
+import re
+from collections.abc import Sequence
 from importlib import import_module
+from inspect import Parameter, Signature, signature
 from pathlib import Path
 from typing import Annotated, Any
+
+import typer
 
 from raftcheck.cli.options import option
 from raftcheck.files import read_file
 from raftcheck.model import ModelError
+from raftimpl.running.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
 
 MAX_CONFIG_FILE_BYTES = 100_000
 
@@ -15,54 +22,76 @@ URL = "http://localhost"
 
 Text = str | None
 
-PEERS = option(f"Addresses for other servers. [default: {URL}:2380]", URLS, "--listen-peer-urls", "--listen-peer")
-CLIENTS = option(f"Addresses for clients. [default: {URL}:2379]", URLS, "--listen-client-urls", "--listen-client")
 ADVERTISED = option(f"URLs of this server for others, without --initial-cluster. [default: {URL}:2380]", URLS)
 TOKEN = option("Distinguishes clusters with the same names. [default: etcd-cluster]", "TEXT")
-CLIENT_AUTH = option("Require certificates of clients; --trusted-ca-file implies it.", None, "--client-cert-auth")
-PEER_AUTH = option(
-    "Require certificates of servers; --peer-trusted-ca-file implies it.", None, "--peer-client-cert-auth"
-)
+
+BOOL = "[true|false]"
+OPTIONS = {
+    "name": option("Name of this server. [default: default]", "NAME"),
+    "data-dir": option("Folder for the data. [default: NAME.raftproof]", "DIR"),
+    "listen-peer-urls": option(
+        f"Addresses for other servers. [default: {URL}:2380]", URLS, "--listen-peer-urls", "--listen-peer"
+    ),
+    "listen-client-urls": option(
+        f"Addresses for clients. [default: {URL}:2379]", URLS, "--listen-client-urls", "--listen-client"
+    ),
+    "listen-metrics-urls": option("More addresses, only for /metrics, /health, /livez and /readyz.", URLS),
+    "initial-advertise-peer-urls": ADVERTISED,
+    "advertise-client-urls": option("URLs in `member list`. [default: those of --listen-client-urls]", URLS),
+    "initial-cluster": option("All servers, with their URLs for each other.", "NAME=URL,..."),
+    "initial-cluster-state": option(
+        "existing: join a cluster, after `etcdctl member add`. [default: new]", "new|existing"
+    ),
+    "initial-cluster-token": TOKEN,
+    "heartbeat-interval": option("[default: 100]", "MS"),
+    "election-timeout": option("At least 5 heartbeat intervals. [default: 1000]", "MS"),
+    "pre-vote": option("Start an election only if it would be won. [default: true]", BOOL),
+    "strict-reconfig-check": option("Refuse changes of members that could cost the quorum. [default: true]", BOOL),
+    "snapshot-count": option("Log entries between snapshots. [default: 10000]", "N"),
+    "quota-backend-bytes": option("Size that raises the alarm NOSPACE; -1 for no limit. [default: 2 GiB]", "BYTES"),
+    "auto-compaction-mode": option("[default: periodic]", "periodic|revision"),
+    "auto-compaction-retention": option("History to keep: a time such as 30m, or revisions. [default: all]", "AMOUNT"),
+    "watch-progress-notify-interval": option("Time between notifications of idle watches. [default: 10m]", "TIME"),
+    "cert-file": option("Certificate for clients' connections (TLS).", "FILE"),
+    "key-file": option("Its private key.", "FILE"),
+    "client-cert-auth": option("Require certificates of clients; --trusted-ca-file implies it.", BOOL),
+    "trusted-ca-file": option("Authority that signs clients' certificates.", "FILE"),
+    "peer-cert-file": option("Certificate for connections between servers (TLS).", "FILE"),
+    "peer-key-file": option("Its private key.", "FILE"),
+    "peer-client-cert-auth": option("Require certificates of servers; --peer-trusted-ca-file implies it.", BOOL),
+    "peer-trusted-ca-file": option("Authority that signs servers' certificates.", "FILE"),
+    "log-level": option("debug, info, warn or error. [default: info]", "LEVEL"),
+    "trace": option("File for a trace of every step, as in `raftproof torture`.", "FILE"),
+    "config-file": option("YAML file with options, as for etcd. With it, variables ETCD_* are not read.", "FILE"),
+}
 
 
-def serve(
-    name: Annotated[Text, option("Name of this server. [default: default]", "NAME")] = None,
-    data_dir: Annotated[Text, option("Folder for the data. [default: NAME.raftproof]", "DIR")] = None,
-    listen_peer_urls: Annotated[Text, PEERS] = None,
-    listen_client_urls: Annotated[Text, CLIENTS] = None,
-    initial_advertise_peer_urls: Annotated[Text, ADVERTISED] = None,
-    advertise_client_urls: Annotated[
-        Text, option("URLs of this server in `member list`. [default: those of --listen-client-urls]", URLS)
-    ] = None,
-    initial_cluster: Annotated[Text, option("All servers, with their URLs for each other.", "NAME=URL,...")] = None,
-    initial_cluster_state: Annotated[
-        Text, option("existing: join a running cluster, after `etcdctl member add`. [default: new]", "new|existing")
-    ] = None,
-    initial_cluster_token: Annotated[Text, TOKEN] = None,
-    heartbeat_interval: Annotated[int | None, option("[default: 100]", "MS")] = None,
-    election_timeout: Annotated[int | None, option("At least 5 heartbeat intervals. [default: 1000]", "MS")] = None,
-    pre_vote: Annotated[bool | None, option("Start an election only if it would be won. [default: true]")] = None,
-    strict_reconfig_check: Annotated[
-        bool | None, option("Refuse changes of the members that could cost the quorum. [default: true]")
-    ] = None,
-    snapshot_count: Annotated[int | None, option("Log entries between snapshots. [default: 10000]", "N")] = None,
-    cert_file: Annotated[Text, option("Certificate for clients' connections (TLS).", "FILE")] = None,
-    key_file: Annotated[Text, option("Its private key.", "FILE")] = None,
-    client_cert_auth: Annotated[bool | None, CLIENT_AUTH] = None,
-    trusted_ca_file: Annotated[Text, option("Authority that signs clients' certificates.", "FILE")] = None,
-    peer_cert_file: Annotated[Text, option("Certificate for connections between servers (TLS).", "FILE")] = None,
-    peer_key_file: Annotated[Text, option("Its private key.", "FILE")] = None,
-    peer_client_cert_auth: Annotated[bool | None, PEER_AUTH] = None,
-    peer_trusted_ca_file: Annotated[Text, option("Authority that signs servers' certificates.", "FILE")] = None,
-    log_level: Annotated[Text, option("debug, info, warn or error. [default: info]", "LEVEL")] = None,
-    trace: Annotated[Text, option("File for a trace of every step, as in `raftproof torture`.", "FILE")] = None,
-    config_file: Annotated[Path | None, option("YAML file with options, named as on the command line.", "FILE")] = None,
-) -> int:
+def translate_arguments(arguments: Sequence[str]) -> list[str]:
+    """Return etcd's arguments for typer: booleans get values, and options that we lack become values of --etcd-only."""
+    translated, rest = [], list(arguments)
+    while rest:
+        argument = rest.pop(0)
+        name, has_value, value = argument.removeprefix("--").removeprefix("experimental-").partition("=")
+        is_foreign = lookup(WITHOUT_EFFECT | UNSUPPORTED, name) is not None
+        is_boolean = getattr(OPTIONS.get(name.removeprefix("no-")), "metavar", None) == BOOL
+        if not argument.startswith("--") or not (is_foreign or is_boolean):
+            translated.append(re.sub("^--experimental-", "--", argument))
+        elif name.startswith("no-"):
+            translated.append(argument if has_value else f"--{name.removeprefix('no-')}=false")
+        else:
+            value = value if has_value else rest.pop(0) if rest and not rest[0].startswith("-") else "true"
+            translated.append(f"--{'etcd-only=' * is_foreign}{name}={value}")
+    return translated
+
+
+def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = None, **values: Text) -> int:
     """Run one server of a cluster, with etcd's API.
 
     It runs the core that `raftproof check` explores. The options have etcd's names and meanings. Clients use it like
     etcd: with etcdctl, client libraries, or HTTP with JSON. SIGTERM or Ctrl-C stops it; no acknowledged write is lost,
     however it ends. Logs go to stderr, one JSON object a line.
+
+    Variables such as ETCD_DATA_DIR set options too. Options of etcd that have no meaning here cause a warning.
 
     Exit codes: 0 stopped as requested, 2 invalid options, or an unusable disk or address (see the log), 70 stopped
     because the data contradicts Raft's guarantees.
@@ -74,18 +103,33 @@ def serve(
         --listen-peer-urls http://localhost:2380 \\
         --initial-cluster s1=http://localhost:2380,s2=http://localhost:22380,s3=http://localhost:32380
     """
-    given = {key.replace("_", "-"): value for key, value in locals().items() if value is not None}
-    given.pop("config-file", None)
+    given = {name.replace("_", "-"): value for name, value in values.items() if value is not None}
+    given |= dict(each.partition("=")[::2] for each in etcd_only or ())
+    defaults, unknown = from_environment(os.environ, OPTIONS)
+    config_file = given.pop("config-file", defaults.pop("config-file", None))
     configuration, server = server_modules("configuration", "server")
     source = f"--config-file {config_file}" if config_file else "the options"
     try:
         if config_file:
-            given = {**configuration.options_in(read_file(config_file, MAX_CONFIG_FILE_BYTES), source), **given}
-        configured = configuration.configuration_of(configuration.options_of(given, source))
+            defaults = configuration.options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source)
+        configured = configuration.configuration_of(configuration.options_of(defaults | given, source, unknown))
     except configuration.ConfigurationError as error:
         raise ModelError(str(error)) from error
     code: int = server.run(configured)
     return code
+
+
+serve.__signature__ = Signature(  # type: ignore[attr-defined]
+    [
+        signature(serve).parameters["etcd_only"],
+        *(
+            Parameter(
+                name.replace("-", "_"), Parameter.KEYWORD_ONLY, default=None, annotation=Annotated[Text, declared]
+            )
+            for name, declared in OPTIONS.items()
+        ),
+    ]
+)
 
 
 def server_modules(*names: str) -> list[Any]:

@@ -1,8 +1,9 @@
-"""The API server: all services on the client addresses of one server, and the pages /version, /health and /metrics."""
+"""The API server: all services on the client addresses of one server, the probes, /version and /metrics."""
 
 import asyncio
 import json
 from collections.abc import Sequence
+from functools import partial
 from http import HTTPStatus
 from importlib.metadata import version
 
@@ -18,6 +19,7 @@ from raftimpl.etcd.lease import Lease
 from raftimpl.etcd.listener import Address
 from raftimpl.etcd.maintenance import ETCD_VERSION, Cluster, Maintenance
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
+from raftimpl.etcd.probes import PROBES, health_methods, probe
 from raftimpl.etcd.service import Leadership, methods_of
 from raftimpl.etcd.tls import ClientTls
 from raftimpl.etcd.watch import Watch
@@ -33,28 +35,36 @@ STOP_CHECK_S = 0.01
 VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.4.0", "raftproof": version("raftproof")}
 """The etcd versions that clients check, and the version of raftproof."""
 
-HEALTH_TIMEOUT_S = 1.0
-"""Time in which a healthy server can confirm a read."""
+PAGES = ("/version", "/metrics", *PROBES)
+
+MAX_MONITORS = 20
+"""Connections to an address that has only the pages. They use the reserved file descriptors."""
 
 
 class ApiServer:
     """Serves gRPC, JSON and HTTP pages on the same addresses.
 
-    `listen` contains hosts and ports; port 0 selects a free one.
+    `listen` contains hosts and ports; port 0 selects a free one. `progress_interval_s` is that of `Watch`.
     """
 
-    def __init__(self, backend: Backend, listen: Sequence[Address], tls: ClientTls | None = None) -> None:
+    def __init__(
+        self, backend: Backend, listen: Sequence[Address], tls: ClientTls | None = None, progress_interval_s: float = 0
+    ) -> None:
         self._backend = backend
         self._listen = listen
         self._tls = tls
         self._hub = WatchHub(backend)
-        services = KV(backend), Watch(backend, self._hub), Lease(backend), Cluster(backend), Maintenance(backend)
+        self._monitors: list[Connections] = []
+        watch = Watch(backend, self._hub, progress_interval_s)
+        services = KV(backend), watch, Lease(backend), Cluster(backend), Maintenance(backend)
         self.methods = [method for service in services for method in methods_of(service)]
-        self._by_path = {f"/{method.service}/{method.name}".encode(): method for method in self.methods}
+        self._by_path = {
+            f"/{method.service}/{method.name}".encode(): method for method in self.methods + health_methods()
+        }
         self._leadership = Leadership(backend)
         self._gateway = Gateway(self.methods, self._leadership)
         self._connections = Connections(self._answer, self._accept)
-        self._metrics = Metrics(backend, self.methods, self._connections)
+        self._metrics = Metrics(backend, self.methods, self._connections, watch)
 
     def _accept(self, connection: Http2Connection, stream: Stream, headers: Headers) -> StreamHandler:
         """Return the handler of a request over HTTP/2: gRPC or HTTP pages, by its content type."""
@@ -73,24 +83,25 @@ class ApiServer:
         """Answer a request over HTTP without gRPC: a page, or a call with JSON."""
         if request.method == "OPTIONS":
             return Response(HTTPStatus.OK)
-        if request.path not in ("/version", "/health", "/metrics"):
-            return await self._gateway(request) or plain(HTTPStatus.NOT_FOUND, "404 page not found")
+        return await self._gateway(request) or await self._page(request)
+
+    async def _page(self, request: Request) -> Response:
+        if request.path not in PAGES:
+            return plain(HTTPStatus.NOT_FOUND, "404 page not found")
         if request.method != "GET":
             return plain(HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "GET"})
         if request.path == "/version":
             return Response(HTTPStatus.OK, json.dumps(VERSIONS, separators=(",", ":")).encode(), JSON)
         if request.path == "/metrics":
             return Response(HTTPStatus.OK, generate_latest(self._metrics), METRICS_TYPE)
-        return await self._health()
+        return await probe(self._backend, request)
 
-    async def _health(self) -> Response:
-        """Respond whether the server can confirm a read, which requires a leader."""
-        try:
-            async with asyncio.timeout(HEALTH_TIMEOUT_S):
-                await self._backend.confirm_read()
-        except (RequestError, TimeoutError):
-            return plain(HTTPStatus.SERVICE_UNAVAILABLE, '{"health":"false"}')
-        return Response(HTTPStatus.OK, b'{"health":"true"}')
+    async def serve_pages(self, address: Address, with_tls: bool) -> None:
+        """Serve metrics and probes at another address, without access to the store. Raises OSError."""
+        monitors = Connections(self._page, partial(PageRequest, application=self._page))
+        monitors.most = MAX_MONITORS
+        self._monitors.append(monitors)
+        await monitors.listen([address], self._tls.context() if with_tls and self._tls else None)
 
     async def start(self) -> None:
         """Listen. Raises OSError if an address is not available or a certificate cannot be read."""
@@ -107,7 +118,8 @@ class ApiServer:
 
     async def stop(self, grace: float) -> None:
         """Stop accepting connections and calls; abort calls that last longer than `grace` seconds."""
-        self._connections.stop()
+        for connections in (self._connections, *self._monitors):
+            connections.stop()
         deadline = asyncio.get_running_loop().time() + grace
         while self._connections.known() and asyncio.get_running_loop().time() < deadline:
             await asyncio.sleep(STOP_CHECK_S)

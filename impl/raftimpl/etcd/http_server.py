@@ -29,6 +29,9 @@ COMMON_HEADERS = {
 }
 """CORS headers, as in every response of etcd."""
 
+MAX_QUERY_LENGTH = 500
+"""The rest of a longer query is ignored: parsing it would delay other clients."""
+
 
 class Request(NamedTuple):
     """A request. Header names are in lower case, and the path has no query."""
@@ -37,6 +40,7 @@ class Request(NamedTuple):
     path: str
     headers: Mapping[str, str]
     body: bytes
+    query: str = ""
 
 
 class Response(NamedTuple):
@@ -224,7 +228,8 @@ class HttpConnection(asyncio.Protocol):
                     await self._has_input.wait()
                     pace = Pace()
         headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
-        return Request(head.method.decode("ascii"), head.target.decode("ascii").partition("?")[0], headers, bytes(body))
+        path, _, query = head.target.decode("ascii").partition("?")
+        return Request(head.method.decode("ascii"), path, headers, bytes(body), query[:MAX_QUERY_LENGTH])
 
     async def _respond(self, response: Response) -> None:
         self._count_request(0)
@@ -281,7 +286,8 @@ class PageRequest(StreamHandler):
         CONNECTION.set(self.connection)
         await wait_for_capacity()
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in self._headers.items()}
-        request = Request(headers[":method"], headers[":path"].partition("?")[0], headers, bytes(self._body))
+        path, _, query = headers[":path"].partition("?")
+        request = Request(headers[":method"], path, headers, bytes(self._body), query[:MAX_QUERY_LENGTH])
         self._body.clear()
         response = answer(self._application, request, self.connection.shared)
         del request  # free a large body before the response is sent

@@ -11,7 +11,7 @@ from raftimpl.etcd.fairness import Pace, in_slices, turn
 from raftimpl.etcd.service import header, not_supported
 from raftimpl.store import errors
 from raftimpl.store.errors import Code, RequestError
-from raftimpl.store.requests import Member
+from raftimpl.store.requests import Alarm, Member
 from raftimpl.store.snapshots import StoreSnapshot
 
 ETCD_VERSION = "3.4.23"
@@ -70,7 +70,7 @@ class Cluster:
 
 
 class Maintenance:
-    """Operations on this server. Alarms are not supported."""
+    """Operations on this server."""
 
     def __init__(self, backend: Backend) -> None:
         self._backend = backend
@@ -81,14 +81,25 @@ class Maintenance:
         return header(self._backend, self._backend.store.revision)
 
     async def alarm(self, message: rpc.AlarmRequest) -> rpc.AlarmResponse:
-        """Return no alarms. As in etcd, there is no header."""
-        if message.action == rpc.AlarmRequest.ACTIVATE:
-            raise not_supported("no alarm can be raised by hand")
-        return rpc.AlarmResponse()
+        """Return the alarms, or raise or end one. As in etcd, there is no header."""
+        activates = message.action == rpc.AlarmRequest.ACTIVATE
+        if activates and message.alarm != rpc.AlarmType.NOSPACE:
+            raise not_supported("other alarms than NOSPACE")
+        await self._backend.confirm_read()
+        members = self._backend.store.alarms
+        if message.action == rpc.AlarmRequest.GET:
+            members = frozenset() if message.alarm == rpc.AlarmType.CORRUPT else members
+        elif message.alarm == rpc.AlarmType.NOSPACE and (activates or message.memberID in members):
+            await self._backend.write(Alarm(message.memberID, activates))
+            members = frozenset({message.memberID})
+        else:
+            members = frozenset()
+        return rpc.AlarmResponse(alarms=[rpc.AlarmMember(memberID=id, alarm="NOSPACE") for id in sorted(members)])
 
     async def status(self, _: rpc.StatusRequest) -> rpc.StatusResponse:
         """Return the status of the server, even without a leader."""
         measured, size, leader = self._backend.measurements(), self._backend.store.size, self._backend.leader
+        alarms = [f"memberID:{member} alarm:NOSPACE " for member in sorted(self._backend.store.alarms)]
         return rpc.StatusResponse(
             header=self._header(),
             version=ETCD_VERSION,
@@ -97,7 +108,7 @@ class Maintenance:
             raftIndex=measured.last_index,
             raftTerm=self._backend.raft_term,
             raftAppliedIndex=measured.proposals_applied,
-            errors=[] if leader else [errors.no_leader().text],
+            errors=alarms if leader else [errors.no_leader().text, *alarms],
             dbSizeInUse=size,
             isLearner=self._backend.is_learner,
         )

@@ -9,7 +9,8 @@ from prometheus_client.registry import Collector
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.connections import Connections
 from raftimpl.etcd.maintenance import ETCD_VERSION
-from raftimpl.etcd.service import Method
+from raftimpl.etcd.service import CallKind, Method
+from raftimpl.etcd.watch import Watch
 
 METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
@@ -24,7 +25,8 @@ CODE_NAMES = (
 class Metrics(Collector):
     """The metrics of one server, collected on each request."""
 
-    def __init__(self, backend: Backend, methods: Sequence[Method], connections: Connections) -> None:
+    def __init__(self, backend: Backend, methods: Sequence[Method], connections: Connections, watch: Watch) -> None:
+        self._streams = watch.streams
         self._backend = backend
         self._methods = methods
         self._connections = connections
@@ -42,6 +44,9 @@ class Metrics(Collector):
             ("etcd_mvcc_db_total_size_in_bytes", "Size of the server's files.", store.size),
             ("etcd_debugging_mvcc_current_revision", "The store's revision.", store.revision),
             ("etcd_debugging_mvcc_compact_revision", "The store's compacted revision.", store.compact_revision),
+            ("etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the store.", store.size),
+            ("etcd_debugging_mvcc_watch_stream_total", "Streams of watches.", len(self._streams)),
+            ("etcd_debugging_mvcc_watcher_total", "Watches.", sum(stream.watch_count for stream in self._streams)),
             ("raftproof_client_connections", "Connections of clients that are open.", len(connections)),
         ):
             yield GaugeMetricFamily(name, text, value)
@@ -73,4 +78,9 @@ class Metrics(Collector):
             for code, count in sorted(method.ended.items()):
                 calls.add_metric([method.kind.value, method.service, method.name, CODE_NAMES[code]], count)
         yield calls
+        requests = CounterMetricFamily("etcd_server_client_requests", "Calls that have ended.", labels=["type"])
+        for kind, is_unary in (("unary", True), ("stream", False)):
+            methods = [method for method in self._methods if (method.kind is CallKind.UNARY) == is_unary]
+            requests.add_metric([kind], sum(method.ended.total() for method in methods))
+        yield requests
         yield from self._process.collect()

@@ -1,8 +1,11 @@
-"""TLS for client connections, with the same options as etcd."""
+"""TLS with the same options as etcd. Renewed files are used for new connections, without a restart."""
 
 import ssl
+from contextlib import suppress
 from pathlib import Path
-from typing import NamedTuple
+from typing import Any, NamedTuple
+
+from raftimpl.etcd.failures import logger
 
 
 class ClientTls(NamedTuple):
@@ -12,13 +15,41 @@ class ClientTls(NamedTuple):
     key: Path
     trusted_ca: Path | None = None
 
-    def context(self) -> ssl.SSLContext:
-        """Return the TLS context of the server. Raises OSError for an unreadable or invalid file."""
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    def context(self, protocol: Any = ssl.PROTOCOL_TLS_SERVER) -> ssl.SSLContext:
+        """Return a context for asyncio, by default that of a server. Raises OSError for an invalid file."""
+        return RenewingContext(protocol, self)
+
+    def load(self, protocol: Any) -> ssl.SSLContext:
+        context = ssl.SSLContext(protocol)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
-        context.load_cert_chain(self.cert, self.key)
-        context.set_alpn_protocols(["h2", "http/1.1"])
+        context.load_cert_chain(self.cert, self.key, password="")  # never ask the terminal
+        if protocol == ssl.PROTOCOL_TLS_SERVER:
+            context.set_alpn_protocols(["h2", "http/1.1"])
         if self.trusted_ca is not None:
             context.load_verify_locations(self.trusted_ca)
             context.verify_mode = ssl.CERT_REQUIRED
+        elif protocol == ssl.PROTOCOL_TLS_CLIENT:
+            context.load_default_certs()
         return context
+
+    def contents(self) -> list[bytes] | None:
+        with suppress(OSError):
+            return [path.read_bytes() for path in self if path]
+        return None
+
+
+class RenewingContext(ssl.SSLContext):
+    """Gives each new connection of asyncio the context of the last files that were valid together."""
+
+    def __init__(self, protocol: Any, files: ClientTls) -> None:
+        self._files, self._contents, self._current = files, files.contents(), files.load(protocol)
+
+    def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
+        if (contents := self._files.contents()) != self._contents:
+            self._contents, cert = contents, str(self._files.cert)
+            try:
+                self._current = self._files.load(self.protocol)
+                logger.info("loaded renewed TLS files", cert=cert)
+            except OSError as error:
+                logger.warning("invalid new TLS files: the old ones stay in use", cert=cert, error=str(error))
+        return self._current.wrap_bio(*arguments, **options)

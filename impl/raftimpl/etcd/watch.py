@@ -13,7 +13,7 @@ from raftimpl.etcd.watch_hub import WatchHub
 from raftimpl.etcd.watch_index import Watcher
 from raftimpl.etcd.watch_stream import NO_WATCH, WatchStream
 
-PROGRESS_INTERVAL_S = 600.0
+PROGRESS_INTERVAL_S, MIN_PROGRESS_INTERVAL_S = 600.0, 0.1
 """Time between progress notifications of an idle watch, as in etcd."""
 
 REQUESTS_PER_TURN = 20
@@ -24,15 +24,18 @@ MAX_FILTERS = 100
 
 
 class Watch:
-    """Serves streams that contain any number of watches."""
+    """Serves streams that contain any number of watches. A `progress_interval_s` of 0 is the default one."""
 
-    def __init__(self, backend: Backend, hub: WatchHub) -> None:
+    def __init__(self, backend: Backend, hub: WatchHub, progress_interval_s: float = 0) -> None:
+        self.streams: set[WatchStream] = set()
+        self._interval_s = max(MIN_PROGRESS_INTERVAL_S, progress_interval_s or PROGRESS_INTERVAL_S)
         self._backend = backend
         self._hub = hub
 
     async def watch(self, requests: AsyncIterator[rpc.WatchRequest]) -> AsyncGenerator[rpc.WatchResponse, None]:
         """Process requests and send events until the client cancels, even after its last request."""
         stream = WatchStream(self._backend, self._hub)
+        self.streams.add(stream)
         tasks = [
             asyncio.ensure_future(end_on_failure(stream, work))
             for work in (take_requests(stream, requests), stream.catch_up(), self._send_progress(stream))
@@ -42,6 +45,7 @@ class Watch:
                 async for response in responses:
                     yield response
         finally:
+            self.streams.remove(stream)
             stream.close()
             for task in tasks:
                 task.cancel()
@@ -49,7 +53,7 @@ class Watch:
 
     async def _send_progress(self, stream: WatchStream) -> None:
         while True:
-            await asyncio.sleep(PROGRESS_INTERVAL_S)
+            await asyncio.sleep(self._interval_s)
             await stream.wait_for_capacity()
             self._hub.when_synced(stream.send_progress)
 

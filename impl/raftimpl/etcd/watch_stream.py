@@ -58,6 +58,10 @@ class WatchStream:
     def __contains__(self, id: int) -> bool:
         return id in self._watchers
 
+    @property
+    def watch_count(self) -> int:
+        return len(self._watchers)
+
     def add(self, watcher: Watcher) -> None:
         """Add a watch, and confirm it to the client."""
         self._watchers[watcher.id] = watcher
@@ -175,7 +179,8 @@ class WatchStream:
         watcher.was_notified = True
         self._last_event_revision = max(self._last_event_revision, events[-1].kv.mod_revision)
         size = RESPONSE_BYTES + sum(map(size_of, events))
-        converted = [conversion.event(event, watcher.with_prev_kv) for event in events]
+        compacted = self._backend.store.compact_revision  # the versions that this revision has replaced are gone
+        converted = [conversion.event(e, watcher.with_prev_kv and e.kv.mod_revision > compacted) for e in events]
         pieces = fragments(converted) if watcher.in_fragments and size > MAX_REQUEST_BYTES else [converted]
         for number, piece in enumerate(pieces, start=1):
             self.send(watcher.id, revision, size // len(pieces), fragment=number < len(pieces), events=piece)

@@ -13,10 +13,14 @@ from raftimpl.etcd.backend import Measurements
 from raftimpl.running.configuration import ConfigurationError, ServerConfiguration, id_of, url_of
 from raftimpl.running.node import Node
 from raftimpl.store import errors
+from raftimpl.store.checks import added_bytes
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Member
+from raftimpl.store.requests import Alarm, Member, Response, Write
 from raftimpl.store.store import Store
 from raftspec.quorum import majority
+
+DEFAULT_QUOTA_BYTES = 2 * 2**30
+"""As in etcd."""
 
 READY_PART = 0.9
 """A learner may be promoted if it has this part of the leader's log, as in etcd."""
@@ -41,7 +45,17 @@ class NodeBackend:
         self.member_id = configuration.me.id
         self._configuration, self._node, self._client_urls = configuration, node, client_urls
         self._ask_ttl, self._is_connected = ask_ttl, is_connected
-        self.write, self.confirm_read = node.write, node.confirm_read
+        self.confirm_read = node.confirm_read
+        self._quota_bytes = configuration.options.quota_backend_bytes or DEFAULT_QUOTA_BYTES
+
+    async def write(self, request: Write) -> Response:
+        """Replicate a write. If it exceeds this server's quota, raise the alarm for the whole cluster instead."""
+        added = added_bytes(request)
+        if added and 0 < self._quota_bytes < self.store.size + added:
+            if self.member_id not in self.store.alarms:
+                await self._node.write(Alarm(self.member_id, is_active=True))
+            raise errors.no_space()
+        return await self._node.write(request)
 
     @property
     def store(self) -> Store:

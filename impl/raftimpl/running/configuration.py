@@ -14,8 +14,9 @@ from msgspec.structs import replace
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.core.types import RaftError
 from raftimpl.etcd.tls import ClientTls as TlsFiles
+from raftimpl.running.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
 from raftimpl.running.folder import Members, recorded_members
-from raftimpl.running.limits import Limits, Timing
+from raftimpl.running.limits import Limits, Retention, Timing
 from raftimpl.running.logs import LEVELS
 from raftimpl.store.requests import Member
 
@@ -31,7 +32,7 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     """The options of a server, with etcd's names and meanings. Lists of URLs are separated by commas.
 
     Times are in milliseconds, sizes in bytes. The default for "" depends on other options. `trace` does not exist in
-    etcd: the file to which the server writes a trace of all its steps.
+    etcd: the file to which the server writes a trace of all its steps. `notes` are warnings about other options.
     """
 
     name: str = "default"
@@ -48,6 +49,11 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     pre_vote: bool = True
     strict_reconfig_check: bool = True
     snapshot_count: int = Limits().snapshot_entries
+    quota_backend_bytes: int = 0
+    auto_compaction_mode: str = "periodic"
+    auto_compaction_retention: str = "0"
+    watch_progress_notify_interval: str = "0"
+    listen_metrics_urls: str = ""
     cert_file: str = ""
     key_file: str = ""
     client_cert_auth: bool = False
@@ -58,6 +64,7 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     peer_trusted_ca_file: str = ""
     log_level: str = "info"
     trace: str = ""
+    notes: tuple[str, ...] = ()
 
 
 class Url(NamedTuple):
@@ -97,12 +104,16 @@ class ServerConfiguration(NamedTuple):
     limits: Limits
     client_tls: TlsFiles | None
     peer_tls: TlsFiles | None
+    listen_metrics: tuple[Url, ...]
+    retention: Retention
+    progress_interval_s: float
 
     @property
     def me(self) -> Member:
         return self.members.me
 
     def warnings(self) -> Iterator[str]:
+        yield from self.options.notes
         for url in (*self.listen_clients, *self.listen_peers):
             if url.scheme == "http" and not url.is_loopback:
                 yield f"{url} is open to other machines without TLS: anyone who reaches it can read and write all data"
@@ -134,12 +145,21 @@ def options_in(content: bytes, source: str) -> Mapping[str, Any]:
         raise ConfigurationError(f"{source}: invalid YAML: {error}") from error
     if not isinstance(found, dict):
         raise ConfigurationError(f"{source}: expected options, in lines such as 'name: s1'")
-    return found
+    return dict(flattened(found))
 
 
-def options_of(given: Mapping[Any, Any], source: str) -> ServerOptions:
+def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequence[str] = ()) -> ServerOptions:
+    """Return the options with their types. Raises ConfigurationError."""
+    own, notes = {}, [f"the variable {name} is ignored: there is no such option" for name in unknown_variables]
+    for name, value in flattened(given):
+        if reason := lookup(WITHOUT_EFFECT, name):
+            notes.append(f"--{name} has no effect: {reason}")
+        elif (harmless := lookup(UNSUPPORTED, name)) is None:
+            own[name] = value
+        elif value and value != harmless:
+            raise ConfigurationError(f"{source}: --{name} is not supported: leave it out")
     try:
-        return msgspec.convert(dict(given), ServerOptions, strict=False)
+        return msgspec.convert(own | {"notes": notes}, ServerOptions, strict=False)
     except (msgspec.ValidationError, ValueError) as error:
         raise ConfigurationError(f"{source}: {error}") from error
 
@@ -166,6 +186,8 @@ def configuration_of(options: ServerOptions) -> ServerConfiguration:
         require_scheme("initial-cluster", urls, peer_tls, "peer-")
     require_scheme("listen-peer-urls", listen_peers, peer_tls, "peer-")
     require_scheme("listen-client-urls", listen_clients, client_tls, "")
+    listen_metrics = urls_of("listen-metrics-urls", o.listen_metrics_urls) if o.listen_metrics_urls else ()
+    require_scheme("listen-metrics-urls", [url for url in listen_metrics if url.scheme == "https"], client_tls, "")
     return ServerConfiguration(
         members=members,
         joins=o.initial_cluster_state == "existing" and not recorded,
@@ -182,7 +204,27 @@ def configuration_of(options: ServerOptions) -> ServerConfiguration:
         limits=Limits(snapshot_entries=o.snapshot_count, catch_up_entries=max(1, o.snapshot_count // 10)),
         client_tls=client_tls,
         peer_tls=peer_tls,
+        listen_metrics=listen_metrics,
+        retention=retention_of(o.auto_compaction_mode, o.auto_compaction_retention or "0"),
+        progress_interval_s=seconds_of("watch-progress-notify-interval", o.watch_progress_notify_interval, "ns"),
     )
+
+
+def seconds_of(option: str, text: str, default_unit: str) -> float:
+    seconds = duration_s(text, default_unit)
+    if seconds is None:
+        raise ConfigurationError(f"invalid --{option} {text!r}: expected a duration such as 5s, 30m or 1h")
+    return seconds
+
+
+def retention_of(mode: str, text: str) -> Retention:
+    if mode == "periodic":
+        return Retention(seconds=seconds_of("auto-compaction-retention", text, "h"))
+    if mode != "revision":
+        raise ConfigurationError(f"invalid --auto-compaction-mode {mode!r}: expected periodic or revision")
+    if not (text.isdecimal() and len(text) < 19):
+        raise ConfigurationError(f"invalid --auto-compaction-retention {text!r}: expected a number of revisions")
+    return Retention(revisions=int(text))
 
 
 def data_dir_of(options: ServerOptions) -> Path:

@@ -15,6 +15,13 @@ class Timing(NamedTuple):
     request_timeout: float = 7.0
 
 
+class Retention(NamedTuple):
+    """The history that automatic compaction keeps: a time or a number of revisions. With neither, it keeps all."""
+
+    seconds: float = 0
+    revisions: int = 0
+
+
 class Limits(NamedTuple):
     """Limits on the queues and batches of a node.
 

@@ -20,6 +20,7 @@ from raftimpl.core.types import RaftError, Role
 from raftimpl.etcd.api import ApiServer
 from raftimpl.running import tls
 from raftimpl.running.backend import NodeBackend
+from raftimpl.running.compactor import compact_regularly
 from raftimpl.running.configuration import ConfigurationError, ServerConfiguration, Url
 from raftimpl.running.dialer import Dialer, join
 from raftimpl.running.folder import Folder
@@ -106,27 +107,38 @@ async def serve(configuration: ServerConfiguration) -> None:
             configuration, node, transport.client_urls, transport.remaining_ttl, transport.is_connected
         )
         client_addresses = [(url.host, url.port) for url in configuration.listen_clients]
-        api = ApiServer(backend, client_addresses, configuration.client_tls)
+        api = ApiServer(backend, client_addresses, configuration.client_tls, configuration.progress_interval_s)
         with listen_errors("listen-client-urls", configuration.listen_clients):
             await api.start()
         stack.push_async_callback(api.stop, SHUTDOWN_TIMEOUT_S)
-        for work in (log_status(node), backend.announce_name()):
+        await listen_for_metrics(api, configuration)
+        for work in (log_status(node), backend.announce_name(), compact_regularly(node, configuration.retention)):
             stack.callback(asyncio.create_task(work).cancel)
-        logger.info(
-            "serving",
-            clients=[str(url) for url in configuration.listen_clients],
-            peers=[str(url) for url in configuration.listen_peers],
-            cluster=f"{members.cluster_id:x}",
-            member=f"{members.me.id:x}",
-            term=node.state.current_term,
-            applied=node.machine.applied_index,
-            log=node.state.log.last_index,
-        )
+        log_start(configuration, node)
         await asyncio.wait([running, asyncio.create_task(stop_requested.wait())], return_when=asyncio.FIRST_COMPLETED)
         if not running.done():
             await transfer_leadership(node)
     await running  # raises the error that has stopped it, if any
     logger.info("stopped")
+
+
+async def listen_for_metrics(api: ApiServer, configuration: ServerConfiguration) -> None:
+    for url in configuration.listen_metrics:
+        with listen_errors("listen-metrics-urls", (url,)):
+            await api.serve_pages((url.host, url.port), with_tls=url.scheme == "https")
+
+
+def log_start(configuration: ServerConfiguration, node: Node) -> None:
+    logger.info(
+        "serving",
+        clients=[str(url) for url in configuration.listen_clients],
+        peers=[str(url) for url in configuration.listen_peers],
+        cluster=f"{configuration.members.cluster_id:x}",
+        member=f"{configuration.me.id:x}",
+        term=node.state.current_term,
+        applied=node.machine.applied_index,
+        log=node.state.log.last_index,
+    )
 
 
 @contextmanager

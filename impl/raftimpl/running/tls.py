@@ -106,13 +106,4 @@ def matches_host(name: str, host: str) -> bool:
 
 def client_context(files: TlsFiles | None) -> ssl.SSLContext | None:
     """Return the context for outgoing connections. It shows this server's certificate, and verifies the other one's."""
-    if files is None:
-        return None
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.minimum_version = ssl.TLSVersion.TLSv1_2
-    context.load_cert_chain(files.cert, files.key)
-    if files.trusted_ca:
-        context.load_verify_locations(files.trusted_ca)
-    else:
-        context.load_default_certs()
-    return context
+    return files.context(ssl.PROTOCOL_TLS_CLIENT) if files else None

@@ -9,7 +9,8 @@ from itertools import accumulate
 from operator import itemgetter
 
 from raftimpl.store import errors
-from raftimpl.store.requests import DeleteRange, Operation, Put, Range, Txn, Write
+from raftimpl.store.contents import VERSION_OVERHEAD_BYTES
+from raftimpl.store.requests import DeleteRange, LeaseGrant, Operation, Put, Range, Txn, Write
 
 MAX_OPERATIONS = 128
 """Operations in a transaction, as in etcd's --max-txn-ops."""
@@ -35,6 +36,15 @@ def check(request: Write | Range) -> None:
         _check_keys_written(request.failure)
     elif isinstance(request, Range | DeleteRange) and not request.key:
         raise errors.empty_key()
+
+
+def added_bytes(request: Write | Range) -> int:
+    """Return the bytes that a request adds to the store at most; 0 for reads and deletions."""
+    if isinstance(request, Put):
+        return len(request.key) + len(request.value) + VERSION_OVERHEAD_BYTES
+    if isinstance(request, Txn):
+        return max(sum(map(added_bytes, branch)) for branch in (request.success, request.failure))
+    return VERSION_OVERHEAD_BYTES if isinstance(request, LeaseGrant) else 0
 
 
 def is_read_only(request: Txn) -> bool:

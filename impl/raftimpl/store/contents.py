@@ -107,7 +107,7 @@ class Contents:
     def __init__(self, revision: int = FIRST_REVISION) -> None:
         self.revision = revision
         self.compact_revision = NEVER_COMPACTED
-        self.size = 0
+        self.size = self.obsolete_size = 0
         self.current: dict[bytes, KeyValue] = {}
         self.keys: SortedList[bytes] = SortedList()
         self.deleted: SortedList[bytes] = SortedList()
@@ -115,6 +115,7 @@ class Contents:
         self.history: list[tuple[Event, ...]] = []
         """The changes of each revision; the last are those of `revision`."""
         self.leases = Leases()
+        self.alarms: frozenset[int] = frozenset()
         self._changes_of: dict[bytes, list[Event]] = {}
         self._uncommitted: list[Event] = []
 
@@ -173,11 +174,10 @@ class Contents:
         """
         forgotten = self.history[: max(0, revision - self.first_revision)]
         del self.history[: len(forgotten)]
-        self.compact_revision = revision
+        self.set_compact_revision(revision)
         counts: dict[bytes, int] = {}
         for event in chain.from_iterable(forgotten):
-            self.size -= size_of(event.prev_kv) if event.prev_kv else 0
-            self.size -= size_of(event.kv) if event.is_deletion else 0
+            self.size -= freed_by(event)
             counts[event.kv.key] = counts.get(event.kv.key, 0) + 1
         for key, count in counts.items():
             changes = self._changes_of[key]
@@ -187,6 +187,12 @@ class Contents:
             del self._changes_of[key]
             if key not in self.current:
                 self.deleted.remove(key)
+
+    def set_compact_revision(self, revision: int) -> None:
+        """Count the versions that this revision has replaced as free: a deletion and its compaction must make space."""
+        self.compact_revision = revision
+        is_known = self.history and self.first_revision == revision
+        self.obsolete_size = sum(map(freed_by, self.history[0])) if is_known else 0
 
     def _change(self, event: Event) -> None:
         key = event.kv.key
@@ -305,6 +311,11 @@ class Contents:
         start = keys.bisect_left(key)
         end = len(keys) if range_end == b"\0" else keys.bisect_left(range_end)
         return start, max(start, end)
+
+
+def freed_by(event: Event) -> int:
+    """Return the bytes that the compaction of a change frees."""
+    return (size_of(event.prev_kv) if event.prev_kv else 0) + (size_of(event.kv) if event.is_deletion else 0)
 
 
 def size_of(kv: KeyValue) -> int:

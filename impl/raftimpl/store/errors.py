@@ -56,6 +56,7 @@ key_not_found = refusal(Code.INVALID_ARGUMENT, "key not found")
 compacted = refusal(Code.OUT_OF_RANGE, "mvcc: required revision has been compacted")
 future_revision = refusal(Code.OUT_OF_RANGE, "mvcc: required revision is a future revision")
 lease_not_found = refusal(Code.NOT_FOUND, "requested lease not found")
+no_space = refusal(Code.RESOURCE_EXHAUSTED, "mvcc: database space exceeded")
 lease_exists = refusal(Code.FAILED_PRECONDITION, "lease already exists")
 lease_ttl_too_large = refusal(Code.OUT_OF_RANGE, "too large lease TTL")
 

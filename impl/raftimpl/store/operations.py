@@ -121,9 +121,15 @@ def expire_lease(contents: Contents, request: api.LeaseExpire) -> api.EmptyRespo
     return revoke_lease(contents, request)
 
 
+def alarm(contents: Contents, request: api.Alarm) -> api.EmptyResponse:
+    contents.alarms = contents.alarms | {request.member} if request.is_active else contents.alarms - {request.member}
+    return api.EmptyResponse(contents.revision)
+
+
 WRITES: dict[type, Callable[[Contents, Any], Any]] = {
     api.Put: put,
     api.DeleteRange: delete_range,
+    api.Alarm: alarm,
     api.Compact: compact,
     api.LeaseGrant: grant_lease,
     api.LeaseRevoke: revoke_lease,

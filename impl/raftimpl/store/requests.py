@@ -164,6 +164,13 @@ class LeaseExpire(StoreMessage, frozen=True):
     renewal: int
 
 
+class Alarm(StoreMessage, frozen=True):
+    """Raise or end the alarm NOSPACE of a member, by its id. While there is one, writes that add data are refused."""
+
+    member: Annotated[int, msgspec.Meta(ge=0)]
+    is_active: bool
+
+
 class Member(StoreMessage, frozen=True):
     """A member of the cluster. `number` is its id in the core; clients know its `id`, an unsigned 64-bit number.
 
@@ -189,7 +196,7 @@ class MemberChange(StoreMessage, frozen=True):
 
 
 Operation = Range | Put | DeleteRange | Txn
-Write = Put | DeleteRange | Txn | Compact | LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire
+Write = Put | DeleteRange | Txn | Compact | LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire | Alarm
 
 # Responses
 

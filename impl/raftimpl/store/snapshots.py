@@ -7,7 +7,7 @@ It is a stream of records in MessagePack, each after its length. The stream may 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import chain
-from typing import Any, TypeVar
+from typing import Annotated, Any, TypeVar
 from zlib import crc32
 
 import msgspec
@@ -30,7 +30,7 @@ PIECE_BYTES = 256 * 1024
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The base of the records in a snapshot. Their order is: sessions, a header, bases, changes, an end.
+    """The base of the records in a snapshot. Their order is: sessions, a header, alarms, bases, changes, an end.
 
     Snapshots of the store alone have no sessions.
     """
@@ -61,6 +61,12 @@ class SnapshotHeader(SnapshotRecord, frozen=True, tag="Header"):
     last_renewal: Int64
 
 
+class Alarms(SnapshotRecord, frozen=True):
+    """The members whose alarm NOSPACE is active. Without one, there is no such record."""
+
+    members: tuple[Annotated[int, msgspec.Meta(ge=0)], ...]
+
+
 class Base(SnapshotRecord, frozen=True):
     """Some keys with their versions before the first change, ordered by key."""
 
@@ -87,7 +93,7 @@ class End(SnapshotRecord, frozen=True):
     revision: int
 
 
-RECORDS: Any = Sessions | SnapshotHeader | Base | Changes | End
+RECORDS: Any = Sessions | SnapshotHeader | Alarms | Base | Changes | End
 decode_record: Callable[[bytes], SnapshotRecord] = decoder(RECORDS, "invalid snapshot")
 
 
@@ -127,6 +133,7 @@ class StoreSnapshot:
             tuple((id, lease.ttl, lease.renewal) for id, lease in leases.items()),
             leases.last_renewal,
         )
+        self._alarms = Alarms(tuple(sorted(contents.alarms)))
         self.keys = list(contents.keys)
         self._deleted = list(contents.deleted)
         self._current = contents.current.copy()
@@ -135,6 +142,8 @@ class StoreSnapshot:
     def chunks(self) -> Iterator[bytes]:
         """Yield the encoded store in pieces of about PIECE_BYTES. Equal stores have equal encodings."""
         yield encode_frame(self._header)
+        if self._alarms.members:
+            yield encode_frame(self._alarms)
         yield from self._encoded(self._history)
         yield encode_frame(End(self.revision))
 
@@ -152,7 +161,7 @@ class StoreSnapshot:
         for piece in self._encoded(self._history[: max(0, end - self._header.first_revision)]):
             result = crc32(piece, result)
             yield
-        return result
+        return result or 1  # clients take 0 for a failure, and that is the CRC of an empty store
 
     def _encoded(self, history: Sequence[tuple[Event, ...]]) -> Iterator[bytes]:
         for kvs in _batches(self._base(), size_of):
@@ -209,7 +218,7 @@ def from_records(stream: Iterator[SnapshotRecord]) -> Contents:
         _fill(contents, stream)
     except (KeyError, errors.RequestError) as error:
         raise MalformedInputError(f"invalid snapshot: {error!r}") from error
-    contents.compact_revision = header.compact_revision
+    contents.set_compact_revision(header.compact_revision)
     if not NEVER_COMPACTED <= header.compact_revision <= contents.revision or contents.first_revision <= FIRST_REVISION:
         raise MalformedInputError(
             f"invalid snapshot: compacted at revision {header.compact_revision} of {contents.revision}"
@@ -223,6 +232,8 @@ def from_records(stream: Iterator[SnapshotRecord]) -> Contents:
 def _fill(contents: Contents, stream: Iterator[SnapshotRecord]) -> None:
     for record in stream:
         match record:
+            case Alarms(members):
+                contents.alarms = frozenset(members)
             case Base(kvs):
                 for kv in kvs:
                     _restore(contents, kv)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from raftimpl.store import errors, operations
-from raftimpl.store.checks import check, is_read_only
+from raftimpl.store.checks import added_bytes, check, is_read_only
 from raftimpl.store.contents import Contents, Lease, Steps, result_of
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Event, Range, RangeResponse, Response, Txn, TxnResponse, Write
@@ -32,8 +32,13 @@ class Store:
 
     @property
     def size(self) -> int:
-        """The approximate size of the store in bytes, including the history."""
-        return self._contents.size
+        """The approximate size of the store in bytes, including the readable history."""
+        return self._contents.size - self._contents.obsolete_size
+
+    @property
+    def alarms(self) -> frozenset[int]:
+        """The ids of the members whose alarm NOSPACE is active."""
+        return self._contents.alarms
 
     def apply(self, request: Write, with_reads: bool = True) -> Response:
         """Apply a write. Raises RequestError if it is refused; then nothing changes.
@@ -42,6 +47,8 @@ class Store:
         Without `with_reads`, the ranges of a transaction are not read: no client waits for the results.
         """
         check(request)
+        if self._contents.alarms and added_bytes(request):
+            raise errors.no_space()
         try:
             response: Response
             if isinstance(request, Txn):

@@ -1,0 +1,70 @@
+"""Probes of a server's health: the pages /health, /livez and /readyz, and the service grpc.health.v1.Health."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from http import HTTPStatus
+from urllib.parse import parse_qs
+
+from google.protobuf.wrappers_pb2 import Int32Value, StringValue
+
+from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.http_server import Request, Response, plain
+from raftimpl.etcd.service import CallKind, Method
+from raftimpl.store.errors import Code, RequestError
+
+READ_TIMEOUT_S = 1.0
+"""Time in which a healthy server can confirm a read."""
+
+CHECKS = {
+    "/livez": ["serializable_read"],
+    "/readyz": ["data_corruption", "serializable_read", "linearizable_read", "non_learner"],
+}
+CHECKS |= {f"{path}/{check}": [check] for path, checks in CHECKS.items() for check in checks}
+PROBES = ("/health", *CHECKS)
+
+SERVING, SERVICE_UNKNOWN = 1, 3
+
+
+async def probe(backend: Backend, request: Request) -> Response:
+    """Answer a request for one of PROBES."""
+    query = parse_qs(request.query, keep_blank_values=True)
+    excluded = query.get("exclude", [])
+    if request.path == "/health":
+        check = "serializable_read" if query.get("serializable") == ["true"] else "linearizable_read"
+        if (backend.store.alarms and "NOSPACE" not in excluded) or await failure_of(backend, check):
+            return plain(HTTPStatus.SERVICE_UNAVAILABLE, '{"health":"false"}')
+        return Response(HTTPStatus.OK, b'{"health":"true"}')
+    failures = {check: await failure_of(backend, check) for check in CHECKS[request.path] if check not in excluded}
+    lines = "".join(f"[-]{check} failed: {why}\n" if why else f"[+]{check} ok\n" for check, why in failures.items())
+    if any(failures.values()):
+        return plain(HTTPStatus.SERVICE_UNAVAILABLE, lines)
+    return plain(HTTPStatus.OK, f"{lines}ok" if "verbose" in query else "ok")
+
+
+async def failure_of(backend: Backend, check: str) -> str | None:
+    """Return why a check fails. A server that answers can read its store, and one with damaged data has stopped."""
+    if check == "linearizable_read":
+        try:
+            async with asyncio.timeout(READ_TIMEOUT_S):
+                await backend.confirm_read()
+        except (RequestError, TimeoutError) as error:
+            return str(error) or "no quorum has confirmed a read"
+    return "not supported for learner" if check == "non_learner" and backend.is_learner else None
+
+
+def health_methods() -> list[Method]:
+    """Return gRPC's health service. On the wire, its messages equal protobuf's wrappers of a string and a number."""
+
+    async def check(service: StringValue) -> Int32Value:
+        if service.value:
+            raise RequestError(Code.NOT_FOUND, "unknown service")
+        return Int32Value(value=SERVING)
+
+    async def watch(service: StringValue) -> AsyncIterator[Int32Value]:
+        yield Int32Value(value=SERVICE_UNKNOWN if service.value else SERVING)
+        await asyncio.Event().wait()  # the status never changes
+
+    return [
+        Method("grpc.health.v1.Health", "Check", CallKind.UNARY, StringValue, check),
+        Method("grpc.health.v1.Health", "Watch", CallKind.SERVER_STREAM, StringValue, watch),
+    ]

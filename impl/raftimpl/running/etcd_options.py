@@ -1,0 +1,70 @@
+"""The ways in which etcd gets its options: sections of its file, variables, older names, and options without effect."""
+
+import re
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+SECTIONS = {"client-transport-security": "", "peer-transport-security": "peer-"}
+"""Sections of the configuration file, and the prefixes of their options."""
+
+WITHOUT_EFFECT = {
+    "logger|log-(outputs|format|package-levels|rotation-config-json)|enable-log-rotation": "logs are JSON on stderr",
+    "feature-gates": "there are no feature gates",
+    "initial-corrupt-check|corrupt-check-time|compact-hash-check-.*": "files have checksums; stores are not compared",
+    "backend-.*|compaction-(batch-limit|sleep-interval)": "the store is in memory",
+    "wal-dir|max-wals|max-snapshots": "the log and the snapshots are in --data-dir, as long as they are needed",
+    "max-request-bytes": "the limit stays 1.5 MiB",
+    "max-txn-ops": "the limit stays 128",
+    "cipher-suites|tls-max-version": "TLS 1.2 and 1.3 are used, with the ciphers of Python's ssl module",
+    "grpc-keepalive-.*|max-concurrent-streams|socket-reuse-.*": "connections have fixed settings",
+    "metrics|enable-(pprof|v2|grpc-gateway)": "the pages of a server are fixed",
+    "auth-token.*|bcrypt-cost": "there are no users and roles",
+    "proxy-.*|discovery-(fallback|proxy)|self-signed-cert-validity|initial-election-tick-advance": "it does not apply",
+}
+"""Patterns of the options that are accepted with a warning, and its reason."""
+
+UNSUPPORTED = {
+    "(peer-)?auto-tls|force-new-cluster": "false",
+    "discovery(-srv)?|(peer-)?(cert-)?allowed-(cn|hostname)|client-cert-allowed-hostname|(client|peer)-crl-file": "",
+    "cors|host-whitelist": "*",
+    "proxy": "off",
+    "tls-min-version": "TLS1.2",
+}
+"""Patterns of the options that must not be ignored, for the sake of data or security, and their harmless value."""
+
+UNIT_S = {"ns": 1e-9, "us": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
+DURATION_PART = rf"([0-9]{{1,18}}(?:\.[0-9]{{1,9}})?)({'|'.join(UNIT_S)})"
+
+
+def lookup(table: Mapping[str, str], name: Any) -> str | None:
+    return next((text for pattern, text in table.items() if re.fullmatch(pattern, str(name))), None)
+
+
+def flattened(given: Mapping[Any, Any]) -> Iterator[tuple[Any, Any]]:
+    """Yield the options that have a value, without sections and without the prefix "experimental-"."""
+    for name, value in given.items():
+        if name in SECTIONS and isinstance(value, dict):
+            yield from ((f"{SECTIONS[name]}{key}", inner) for key, inner in value.items() if inner is not None)
+        elif value is not None:
+            yield name.removeprefix("experimental-") if isinstance(name, str) else name, value
+
+
+def from_environment(environment: Mapping[str, str], own: Iterable[str]) -> tuple[dict[str, str], list[str]]:
+    """Return the options in variables such as ETCD_DATA_DIR, and the names of such variables that are no options."""
+    options, unknown = {}, []
+    for variable, value in environment.items():
+        if variable.startswith("ETCD_") and value:
+            name = variable.removeprefix("ETCD_").lower().replace("_", "-").removeprefix("experimental-")
+            if name in own or lookup(WITHOUT_EFFECT | UNSUPPORTED, name) is not None:
+                options[name] = value
+            else:
+                unknown.append(variable)
+    return options, unknown
+
+
+def duration_s(text: str, default_unit: str) -> float | None:
+    """Return the seconds of a duration as Go writes it, such as 1h30m, or of a plain number; None if it is invalid."""
+    text += default_unit if text.isdecimal() else ""
+    if not re.fullmatch(f"(?:{DURATION_PART})+", text):
+        return None
+    return sum(float(number) * UNIT_S[unit] for number, unit in re.findall(DURATION_PART, text))
