@@ -137,6 +137,8 @@ def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str)
         page.goto(mutant)
         assert "a shortest way has 2 steps" in search(page, "two leaders")
         expect(page.locator("h1")).to_have_text("Step 2 breaks Election Safety")
+        page.go_back()
+        expect(page.locator("#answer")).to_be_empty()
 
 
 @pytest.mark.thorough

@@ -4,7 +4,7 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from examples import chain_replication
+from examples import chain_replication, lease_lock
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -59,7 +59,7 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
         ("s0 is leader and s1.commit >= 1", "a shortest way has 6 steps"),
         ("s0.term > 1 or s0 votes for s1", "a shortest way has 2 steps"),
         ("a leader is elected", "a shortest way has 3 steps"),
-        ("s0.vote == none", "true here already"),
+        ("s0.vote == None", "true here already"),
         ("s0.term > 1", "no way leads there"),
     ],
 )
@@ -75,8 +75,25 @@ def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
         goals.find(RaftNarrator(Bounds()), "", condition)
 
 
+def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
+    narrator = Narrator(lease_lock.lease_lock(), [])
+    for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
+        assert goals.find(narrator, "", condition).address
+    for condition in ("p0.is_held == true", "p0.token == p1.token + 1", "p0.tokn == 1", "p2.state > 1"):
+        with pytest.raises(ModelError, match="expected"):
+            goals.find(narrator, "", condition)
+    assert "p2.state can be 'reading', 'refused'" in goals.find(narrator, "", "p2.state == writen").text
+
+
+def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
+    narrator, condition = RaftNarrator(Bounds(servers=2, terms=1, crashes=1)), "A server restarts after a vote"
+    assert "already" in goals.find(narrator, goals.find(narrator, "", condition).address, condition).text
+
+
 def test_a_search_says_what_its_limits_leave_open(monkeypatch: pytest.MonkeyPatch) -> None:
     narrator = RaftNarrator(Bounds(servers=2, terms=1))
+    monkeypatch.setattr(goals, "QUICK_STATES", 1)
+    assert "a shortest way" in goals.find(narrator, "", "s0 commits entry 1").text
     monkeypatch.setattr(goals, "MAX_SHORTEST_STATES", 1)
     assert "there may be a shorter one" in goals.find(narrator, "", "s0 commits entry 1").text
     monkeypatch.setattr(goals, "MAX_STATES", 1)

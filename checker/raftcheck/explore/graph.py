@@ -81,13 +81,16 @@ def _explored(
 ) -> "ExactSearch":
     from raftcheck.explore.exact import ExactSearch  # slow to import
 
-    careful = {id(process): CarefulProcess(process) for process in system.processes}
-    processes = [careful[id(process)] for process in system.processes]
-    search = ExactSearch(replace(system, processes=processes), (), Limits(max_states=max_states), progress, symmetry)
+    search = ExactSearch(without_raising(system), (), Limits(max_states=max_states), progress, symmetry)
     search.run()
     if max_states is not None and search.states > max_states:
         raise TooManyStatesError(search.states, max_states)
     return search
+
+
+def without_raising(system: System) -> System:
+    careful = {id(process): CarefulProcess(process) for process in system.processes}
+    return replace(system, processes=[careful[id(process)] for process in system.processes])
 
 
 class CarefulProcess:

@@ -28,6 +28,7 @@ class Cursor:
         self.sent = [(envelope, 0) for envelope in semantics.initial_messages]
         self.ids: list[str] = []
         self.has_raised = False
+        self.last_step: tuple[Any, ...] | None = None  # as a predicate over steps gets it
 
     def options(self) -> dict[str, Successor]:
         """Return the possible steps by their ids."""
@@ -52,6 +53,7 @@ class Cursor:
         if taken is None:
             raise ModelError(f"step {len(self.ids) + 1} of the behaviour is not possible with these rules and bounds")
         self.ids.append(id)
+        self.last_step = taken.step and (self.state.processes[taken.event.pid], taken.event.input, taken.step)
         sends = taken.step.sends if taken.step else ()
         self.sent += [(envelope, len(self.ids)) for envelope in self._semantics.envelopes(taken.event.pid, sends)]
         self.state, self.has_raised = taken.state or self.state, taken.state is None
@@ -149,14 +151,17 @@ class Narrator:
                 held = not taken or all(claim.predicate(*each) for each in ARGUMENTS[claim.over](before))
                 seen = list(ARGUMENTS[claim.over](after)) if held else []
             if broken := next((each for each in seen if not claim.predicate(*each)), None):
-                text = claim.explanation(*broken) or claim.source
+                text = claim.explanation(*broken) or (claim.source and f"It requires: {claim.source}")
                 yield self.with_evidence(Note(claim.name, f"This step breaks {claim.name}", text), after, earlier)
 
     # Methods for subclasses
 
     def values(self, state: Any) -> dict[str, Any]:
         """Return the named values of a process, which conditions can compare."""
-        drawn = self._draw(state)
+        try:
+            drawn = self._draw(state)
+        except Exception as error:
+            raise ModelError(f"draw({state!r}) raised {describe(error)}") from error
         named = drawn if isinstance(drawn, Mapping) else fields_of(drawn) or {"state": drawn}
         return {str(name): value for name, value in named.items()}
 
@@ -188,7 +193,7 @@ class Narrator:
         """Return a part of a condition in the form `p0.field == value`."""
         return phrase
 
-    def check_value(self, field: str, value: str | None) -> None:
+    def check_value(self, field: str, value: Any) -> None:
         """Raise ModelError if a field can never have a value, so that a typing error is not answered with "no way"."""
 
 

@@ -59,7 +59,7 @@ class RaftNarrator(Narrator):
         return {
             "role": seen.role,
             "term": seen.term,
-            "vote": seen.vote or "none",
+            "vote": seen.vote or None,
             "last": seen.last,
             "commit": seen.commit,
         }
@@ -135,9 +135,12 @@ class RaftNarrator(Narrator):
         found = ((re.fullmatch(pattern, phrase.lower()), template) for pattern, template in PHRASES.items())
         return next((match.expand(template) for match, template in found if match), phrase)
 
-    def check_value(self, field: str, value: str | None) -> None:
-        words = {"role": [role.value for role in core.Role], "vote": [*self.names, "none"]}.get(field)
-        if value is not None and not (value in words if words else value.isdecimal()):
+    def check_value(self, field: str, value: Any) -> None:
+        known = self.values(Node(core.ServerState(0), core.EMPTY_DISK))
+        if field not in known:
+            raise ModelError(f"unknown field {field!r}: expected {', '.join(known)}")
+        words = {"role": [role.value for role in core.Role], "vote": [*self.names, "None"]}.get(field)
+        if value is not None and not (value in words if words else isinstance(value, int)):
             raise ModelError(f"invalid {field} {value!r}: expected {', '.join(words) if words else 'a number'}")
 
 

@@ -1,6 +1,6 @@
 """Pages for the recordings of other implementations: traces, schedules of lockstep, and histories of clients."""
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Hashable
 from contextlib import suppress
 from pathlib import Path
@@ -22,10 +22,14 @@ from raftcheck.oracle.trace.network import UndecidedError
 from raftcheck.pages.page import Arrow, Note, Page, PageStep, Picture
 from raftcheck.pages.sentences import add_sentence, message_text
 
-MAX_STEPS, MAX_ENTRIES, MAX_SERVERS, MAX_CLIENTS = 300, 10, 50, 12
+MAX_STEPS, MAX_ENTRIES, MAX_SERVERS = 300, 10, 50
 """Limits of a page. It has the last steps of a trace, and the last entries of each log."""
 
 EMPTY = Picture("follower", 0)
+
+
+def natural_order(name: Hashable) -> tuple[int, str]:
+    return len(process_text(name)), process_text(name)
 
 
 class JudgedStep(NamedTuple):
@@ -45,7 +49,8 @@ class TraceWindow:
         self._earlier: dict[str, JudgedStep] = {}
         self._end, self._count, self._differences = end, 0, 0
         self._commands: dict[tuple[int, int], str] = {}
-        self._arrows: dict[Hashable, int] = {}
+        self._arrows: dict[Hashable, int] = {}  # the last one of each message
+        self._in_flight: dict[Hashable, deque[int]] = defaultdict(deque)
 
     def add(self, judge: StepJudge | EtcdJudge, step: trace.TraceStep | EtcdEvent) -> None:
         if self._count == self._end:
@@ -63,7 +68,7 @@ class TraceWindow:
 
     def page(self, title: str, footer: str) -> Page:
         """Return the steps as a page. Raises ModelError for too many servers."""
-        names = sorted({*self._earlier, *(each.server for each in self._steps)})
+        names = sorted({*self._earlier, *(each.server for each in self._steps)}, key=natural_order)
         if len(names) > MAX_SERVERS:
             raise ModelError(f"cannot draw {len(names):,} servers: expected at most {MAX_SERVERS}")
         for step, *_ in self._steps:
@@ -109,7 +114,8 @@ class TraceWindow:
             page.messages.append(
                 Arrow(page.lanes.index(sender), page.lanes.index(message.to), sent, message.term, text)
             )
-        return self._arrows.get(key)
+            self._in_flight[key].append(self._arrows[key])
+        return self._in_flight[key].popleft() if self._in_flight[key] and not is_sent else self._arrows.get(key)
 
     def _picture(self, judged: JudgedStep) -> Picture:
         step, _, log, _ = judged
@@ -172,15 +178,15 @@ def schedule_page(saved: SavedSchedule) -> Page:
 
 
 def history_page(judgement: HistoryJudgement) -> Page:
-    """Return a history: a lane for each client, and a bar for each operation."""
+    """Return a history: a lane for each client, and a bar for each operation that may have had an effect."""
     scene = scene_of(judgement)
-    ranked = sorted(scene.calls, key=lambda c: (c.number != scene.impossible, c.number not in scene.needed, -c.invoked))
-    clients = sorted(list(dict.fromkeys(call.process for call in ranked))[:MAX_CLIENTS], key=process_text)
-    calls = [call for call in scene.calls if call.process in clients]
+    order = {call.number: place for place, call in enumerate(scene.order, 1)}
+    marked = {*order, *scene.needed, scene.impossible}
+    calls = [call for call in scene.calls if call.completed is not None or call.number in marked or not order]
+    clients = sorted({call.process for call in calls}, key=natural_order)
     title = {"accept": "is linearizable", "reject": "is not linearizable"}.get(judgement.answer, "is undecided")
     names = [f"p{client}" if isinstance(client, int) else process_text(client) for client in clients]
     page = Page(f"The history {title}", names, [Picture("process", 0, fields={})] * len(names), footer=str(judgement))
-    order = {call.number: place for place, call in enumerate(scene.order, 1)}
     events = {at: call for call in calls for at in (call.invoked, call.completed) if at is not None}
     for at, call in sorted(events.items()):
         is_needed = call.number in scene.needed
@@ -198,11 +204,12 @@ def history_page(judgement: HistoryJudgement) -> Page:
         if judgement.rejection and call.number == scene.impossible and at >= (call.completed or 0):
             step.notes = [Note("Linearizability", "This is impossible", judgement.rejection.reason, [(step.lane, 0)])]
             page.paragraphs.append(f"Step {len(page.steps)} is impossible: {judgement.rejection.reason}.")
-    left_out = scene.left_out + len(scene.calls) - len(calls)
+    left_out = len(scene.calls) - len(calls)
     page.paragraphs.append(
         "A bar is an operation."
         + " The numbers are an order in which they can take effect." * bool(order)
         + " The operations in bold contradict each other." * bool(scene.needed)
-        + f" {left_out:,} operations are not drawn." * bool(left_out)
+        + f" Not drawn: {left_out:,} without an answer, which this order does not need." * bool(left_out)
+        + f" {scene.left_out:,} more operations do not fit on the page." * bool(scene.left_out)
     )
     return page

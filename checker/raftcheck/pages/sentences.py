@@ -25,7 +25,7 @@ def message_text(message: trace.Message) -> str:
             return "a refusal"
         case trace.InstallSnapshot():
             return f"a snapshot up to entry {message.index}"
-    return getattr(message, "what", "") or type(message).__name__
+    return f"a {getattr(message, 'what', '') or type(message).__name__} message"
 
 
 def add_sentence(shown: PageStep, before: Picture, step: trace.TraceStep) -> None:
@@ -63,9 +63,12 @@ def received_text(before: Picture, after: Picture, message: trace.Message, sends
             has_voted = after.vote not in ("", sender) and after.term == message.term
             return f"does not vote for {sender} in term {message.term}" + f": its vote is for {after.vote}" * has_voted
         case trace.AppendEntries(), trace.AppendEntriesResponse(success=False):
-            return f"refuses {received}: it lacks entry {message.prev_index} of term {message.prev_term}"
+            position = message.prev_index - before.offset
+            lacks = position > len(before.log) or (position > 0 and before.log[position - 1][0] != message.prev_term)
+            return f"refuses {received}" + f": it lacks entry {message.prev_index} of term {message.prev_term}" * lacks
     if (before.log, before.offset) == (after.log, after.offset):
-        return f"gets {received}" + f", and enters term {after.term}" * (after.term > before.term)
+        verb = "starts an election for" if after.role == "candidate" else "enters"
+        return f"gets {received}" + f", and {verb} term {after.term}" * (after.term > before.term)
     old, new = (dict(enumerate(picture.log, picture.offset + 1)) for picture in (before, after))
     lost = [index for index, entry in old.items() if index > after.offset and new.get(index) != entry]
     return f"stores {received}" + (f", deleting its own {entries_text(lost[0], lost[-1])}" if lost else "")

@@ -48,7 +48,7 @@ export class Diagram {
     const width = byId("diagram").clientWidth;
     this.page = page;
     this.rows = [...page.steps, ...more];
-    this.pitch = Math.floor(Math.max(18, Math.min(width < 500 ? 30 : 60, (0.4 * width) / page.lanes.length)));
+    this.pitch = Math.floor(Math.max(12, Math.min(width < 500 ? 30 : 60, (0.4 * width) / page.lanes.length)));
     /** @type {Map<string, Track>} */
     this.tracks = new Map();
     this.placeTracks();
@@ -98,6 +98,7 @@ export class Diagram {
     byId("diagram").style.setProperty("--lanes", `${this.pitch * lanes.length}px`);
     byId("diagram").style.setProperty("--digits", `${Math.max(2, String(skipped + steps.length).length)}`);
     fill("verdict", el("h1", {}, linked(title)), paragraphs.map((text) => el("p", {}, linked(text))));
+    byId("lanes").classList.toggle("upright", lanes.some((name) => 9 * name.length > this.pitch));
     fill("lanes", el("span"), el("span", {}, lanes.map((name) => el("b", { title: name }, name))));
     fill("steps", steps.map((step, index) =>
       el("li", {}, this.row("a", { href: linkTo(index + 1), id: `step-${index + 1}` }, step, index + 1))));

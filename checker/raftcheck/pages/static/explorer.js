@@ -9,6 +9,7 @@ let page = JSON.parse(byId("data").textContent ?? "");
 let branches = [];
 let showsMinor = false;
 let questions = 0;
+let answeredAt = ""; // the address to which the answer of the last search belongs
 
 /** @param {PageStep[]} steps */
 const addressOf = (steps) => steps.map((step) => step.id).join(".");
@@ -21,7 +22,6 @@ const isPrefix = (steps, longer) => steps.every((step, index) => step.id === lon
 
 /** @param {PageStep[]} steps */
 function go(steps) {
-  fill("answer");
   location.hash = linkTo(steps);
 }
 
@@ -49,6 +49,7 @@ async function ask(question) {
 }
 
 async function load() {
+  if (location.hash !== answeredAt) fill("answer");
   const loaded = await ask({ address: location.hash.replace(/^#(start$)?/, "") });
   if (!loaded) return;
   const top = byId("next").getBoundingClientRect().top;
@@ -118,13 +119,14 @@ async function search(event) {
   const progress = el("span", { "aria-hidden": true });
   const timer = setInterval(async () => progress.replaceChildren(await (await fetch("progress")).text()), 500);
   fill("answer", "Searching… ", progress);
+  answeredAt = location.hash;
   byId("stop").hidden = false;
   const condition = /** @type {HTMLInputElement} */ (byId("condition")).value;
   const way = await ask({ address: addressOf(page.steps), condition });
   clearInterval(timer);
   if (progress.isConnected) fill("answer", way?.text ?? "The search was stopped.");
   byId("stop").hidden = !byId("answer").textContent?.startsWith("Searching");
-  if (way?.address) location.hash = way.address;
+  if (way?.address) location.hash = answeredAt = `#${way.address}`;
 }
 
 fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward.");

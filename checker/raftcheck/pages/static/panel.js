@@ -1,7 +1,7 @@
 // The state after a step: processes, logs, messages and properties. Changes by that step are marked.
 import { byId, colour, el, fill, statesAfter } from "./diagram.js";
 
-const MAX_ENTRIES = 10; // of longer logs, the end is shown
+const MAX_ENTRIES = 10; // of longer logs, the part around the acting server's last entry is shown
 const unfolded = new Set(["messages"]);
 
 /** Show the state after some steps. The last one may be a preview.
@@ -29,6 +29,9 @@ export function showPosition(page, count, canGoForward) {
   showState(page, page.steps.slice(0, count));
   fill("announcement", `${byId("position-text").textContent}. ${row?.querySelector(".text")?.textContent ?? ""}`);
 }
+
+/** @param {Picture} state */
+const lastIndex = ({ log = [], offset = 0 }) => offset + log.length;
 
 /** @param {unknown} old @param {unknown} now */
 const compared = (old, now) =>
@@ -61,11 +64,12 @@ function serverTable(page, steps) {
     .map((each) => ({ role: "", term: 0, log: each?.committed, commit: Infinity }));
   /** @type {Picture[]} */
   const states = [...statesAfter(page, steps.slice(0, -1)), ...statesAfter(page, steps), committed];
-  const last = Math.max(...states.map(({ log = [], offset = 0 }) => offset + log.length));
+  const last = Math.min(Math.max(...states.map(lastIndex)), step ? Math.max(lastIndex(step.state) + 3, MAX_ENTRIES) : Infinity);
   const indexes = Array.from({ length: Math.min(last, MAX_ENTRIES) }, (_, back) => last - back).reverse();
   /** @param {Picture} old @param {Picture} now @param {number} lane */
-  const log = (old, now, lane) =>
-    el("td", { class: "log" }, el("ol", {}, indexes.map((index) => entry(old, now, index, isFault(step, lane, index)))));
+  const log = (old, now, lane) => el("td", { class: "log" },
+    el("ol", {}, indexes.map((index) => entry(old, now, index, isFault(step, lane, index)))),
+    lastIndex(now) > 0 && !indexes.includes(lastIndex(now)) && el("span", { class: "detail" }, `ends at ${lastIndex(now)}`));
   const numbers = last > 99 ? `entries ${indexes[0]} to ${last}` : el("ol", {}, indexes.map((n) => el("li", {}, `${n}`)));
   return el("table", { id: "servers", class: indexes.length > 4 && "compact" },
     el("thead", {}, el("tr", {},
@@ -84,7 +88,7 @@ function serverTable(page, steps) {
 
 /** @param {Picture} old @param {Picture} now @param {number} index */
 function entry(old, now, index, isFaulty = false) {
-  if (index <= (now.offset ?? 0)) return el("li", { class: "entry snapshot", title: `entry ${index}: in a snapshot` }, "▪");
+  if (index <= (now.offset ?? 0)) return el("li", { class: "entry snapshot", title: `entry ${index}: in a snapshot, or not on this page` }, "▪");
   const [before, after] = [old, now].map(({ log = [], offset = 0 }) => log[index - offset - 1]);
   if (!before && !after) return null;
   const [wasCommitted, isCommitted] = [old, now].map(({ commit = 0 }) => index <= commit);

@@ -4,7 +4,7 @@ import { showPosition } from "./panel.js";
 
 /** @type {Page} */
 const page = JSON.parse(byId("data").textContent ?? "");
-const LONG_BEHAVIOUR = 40; // steps; a longer one opens at its end
+const LONG_BEHAVIOUR = 40; // steps; a longer one that ends in a fault opens there
 
 /** @param {number} count */
 const clamped = (count) => Math.max(0, Math.min(page.steps.length, count));
@@ -37,4 +37,6 @@ addEventListener("hashchange", () => {
   chosenRow()?.scrollIntoView({ block: "nearest" });
 });
 draw();
-if (location.hash || page.steps.length > LONG_BEHAVIOUR) chosenRow()?.scrollIntoView({ block: "nearest" });
+if (location.hash || (page.steps.length > LONG_BEHAVIOUR && page.steps.at(-1)?.notes)) {
+  chosenRow()?.scrollIntoView({ block: "nearest" });
+}
