@@ -14,7 +14,6 @@ from typing import Annotated, Any
 import typer
 
 from raftcheck.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, INTERRUPTED_BY_TYPER, USAGE_ERROR
-from raftcheck.cli.serve import translate_arguments
 from raftcheck.model import ModelError
 from raftcheck.version import __version__
 
@@ -82,7 +81,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
             typer.echo(f"raftproof {__version__}")
             return 0
         if asked[:1] == ["serve"]:
-            asked = translate_arguments(asked)
+            asked = import_module("raftcheck.cli.serve").translate_arguments(asked)
         code = program(asked)(args=asked, prog_name="raftproof", standalone_mode=False)
     except ModelError as error:
         return print_error(str(error))
