@@ -14,6 +14,7 @@ from google.protobuf.message import Message
 from hpack import Encoder
 
 from raftimpl.etcd import rpc_pb2 as rpc
+from raftimpl.etcd.lock_pb2 import LockRequest
 from raftimpl.http2 import frames as h2
 from raftimpl.http2.frames import Setting
 from raftimpl.http2.headers import encode
@@ -437,6 +438,26 @@ def lists_of_leases(port: int) -> str:
         ids = range(1, 600, 2)
         client.flood((grpc_call(id, "Lease/LeaseLeases", rpc.LeaseLeasesRequest()) for id in ids), seconds=HOLD_S)
         return client.read(HOLD_S)
+
+
+@attack()
+def waiters_for_one_lock(port: int) -> str:
+    """Ask for one lock 2,000 times, and disconnect."""
+    with PoliteClient(port) as client:
+        client.flood(grpc_call(id, "/v3lockpb.Lock/Lock", LockRequest(name=b"z")) for id in range(1, 4000, 2))
+        return client.read(2)
+
+
+@attack()
+def websocket_flood(port: int) -> str:
+    """Send pings and empty fragments of a message on a WebSocket."""
+    with Connection(port) as connection:
+        connection.send(
+            b"GET /v3/watch HTTP/1.1\r\nHost: a\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
+            b"Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: a\r\n\r\n\x01\x80mask"
+        )
+        connection.flood(repeat(b"\x89\x80mask\x00\x80mask" * 1000))
+        return connection.status()
 
 
 def call(port: int, method: str, message: Message) -> str:

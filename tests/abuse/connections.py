@@ -171,11 +171,11 @@ def headers(stream: int, fields: Sequence[tuple[bytes, bytes]], flags: int = h2.
 
 
 def grpc_fields(method: str) -> list[tuple[bytes, bytes]]:
-    """Return the headers of a call, as "KV/Put"."""
+    """Return the headers of a call, as "KV/Put" or with a whole path."""
     return [
         (b":method", b"POST"),
         (b":scheme", b"http"),
-        (b":path", b"/etcdserverpb." + method.encode()),
+        (b":path", (method if method.startswith("/") else f"/etcdserverpb.{method}").encode()),
         (b":authority", b"a"),
         (b"content-type", b"application/grpc"),
         (b"te", b"trailers"),

@@ -9,7 +9,7 @@ from raftcheck.version import __version__
 PROGRAM = """
 import sys
 
-EXTRA = {"sortedcontainers", "h11", "hpack", "structlog", "prometheus_client", "google", "yaml"}
+EXTRA = {"sortedcontainers", "h11", "hpack", "structlog", "prometheus_client", "google", "yaml", "wsproto"}
 
 class Missing:
     def find_spec(self, name, path=None, target=None):

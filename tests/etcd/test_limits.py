@@ -233,7 +233,7 @@ def test_what_is_not_supported(name: str, request_: Any, text: str) -> None:
 PATHS = [
     ("/etcdserverpb.Auth/AuthEnable", "raftproof: not supported: authentication by users and roles"),
     ("/etcdserverpb.KV/Nothing", "raftproof: unknown method /etcdserverpb.KV/Nothing"),
-    ("/v3lockpb.Lock/Lock", "raftproof: unknown method /v3lockpb.Lock/Lock"),
+    ("/other.Lock/Lock", "raftproof: unknown method /other.Lock/Lock"),
 ]
 
 

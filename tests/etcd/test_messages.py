@@ -12,7 +12,7 @@ from google.protobuf.descriptor_pb2 import FileDescriptorSet
 from tests.conftest import ROOT
 
 SOURCE = ROOT / "impl"
-PROTOS = ("raftimpl/etcd/mvcc.proto", "raftimpl/etcd/rpc.proto")
+PROTOS = [f"raftimpl/etcd/{name}.proto" for name in ("mvcc", "rpc", "lock", "election")]
 WIDTH = 80
 
 TEMPLATE = '''"""The messages of {name}.proto. Generated from it by `make proto`: change that file, not this one."""

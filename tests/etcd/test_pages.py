@@ -13,6 +13,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from prometheus_client.parser import text_string_to_metric_families
 
+from raftimpl.etcd import election_pb2, lock_pb2
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.gojson import all_from_json, from_json, to_json
 from tests.conftest import ROOT
@@ -249,7 +250,8 @@ def test_every_service_of_the_proto_file_is_there() -> None:
     async def scenario(one: Served) -> None:
         described = {
             f"{service.full_name}/{method.name}"
-            for service in rpc.DESCRIPTOR.services_by_name.values()
+            for module in (rpc, lock_pb2, election_pb2)
+            for service in module.DESCRIPTOR.services_by_name.values()
             for method in service.methods
         }
         assert described == {f"{method.service}/{method.name}" for method in one.server.methods}

@@ -31,7 +31,7 @@ def test_json_messages() -> None:
     for kind, text in MESSAGES.items():
 
         def read(data: bytes, kind: Any = kind) -> None:
-            for message in all_from_json(kind, text_of(Request("POST", "/", {}, data))):
+            for message in all_from_json(kind, text_of(data)):
                 message.SerializeToString()
 
         fuzz(read, [text], (NotAMessageError, RequestError))

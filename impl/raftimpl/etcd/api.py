@@ -9,7 +9,9 @@ from importlib.metadata import version
 
 from prometheus_client import generate_latest
 
+from raftimpl.etcd import election_pb2, lock_pb2
 from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.concurrency import Election, Lock
 from raftimpl.etcd.connections import Connections
 from raftimpl.etcd.gateway import JSON, Gateway
 from raftimpl.etcd.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
@@ -55,9 +57,11 @@ class ApiServer:
         self._tls = tls
         self._hub = WatchHub(backend)
         self._monitors: list[Connections] = []
-        watch = Watch(backend, self._hub, progress_interval_s)
-        services = KV(backend), watch, Lease(backend), Cluster(backend), Maintenance(backend)
+        kv, watch = KV(backend), Watch(backend, self._hub, progress_interval_s)
+        services = kv, watch, Lease(backend), Cluster(backend), Maintenance(backend)
         self.methods = [method for service in services for method in methods_of(service)]
+        self.methods += methods_of(Lock(backend, kv, watch), lock_pb2)
+        self.methods += methods_of(Election(backend, kv, watch), election_pb2)
         self._by_path = {
             f"/{method.service}/{method.name}".encode(): method for method in self.methods + health_methods()
         }

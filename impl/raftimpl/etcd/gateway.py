@@ -1,6 +1,6 @@
 """The API as JSON over HTTP, like etcd's gateway: POST /v3/kv/put and so on."""
 
-from collections.abc import AsyncGenerator, AsyncIterator, Iterable, Sequence
+from collections.abc import AsyncGenerator, AsyncIterator, Sequence
 from contextlib import aclosing
 from http import HTTPStatus
 from itertools import chain
@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 from raftimpl.etcd.fairness import Pace, turn
 from raftimpl.etcd.gojson import NotAMessageError, all_from_json, from_json, pieces, written
 from raftimpl.etcd.http_server import Request, Response, plain
-from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, require_message_size
+from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, one_by_one, require_message_size
 from raftimpl.store.errors import Code, RequestError
 
 PREFIXES = ("/v3/", "/v3beta/")
@@ -41,6 +41,13 @@ ROUTES = {
     "maintenance/hash": "Maintenance/Hash",
     "maintenance/snapshot": "Maintenance/Snapshot",
     "maintenance/transfer-leadership": "Maintenance/MoveLeader",
+    "lock/lock": "Lock/Lock",
+    "lock/unlock": "Lock/Unlock",
+    "election/campaign": "Election/Campaign",
+    "election/proclaim": "Election/Proclaim",
+    "election/leader": "Election/Leader",
+    "election/observe": "Election/Observe",
+    "election/resign": "Election/Resign",
 }
 
 AUTH = "auth/"
@@ -82,13 +89,16 @@ class Gateway:
         method = self._routes.get(path)
         if method is None:
             return plain(HTTPStatus.NOT_FOUND)
+        if request.method == "GET" and request.messages is not None and method.kind is CallKind.BOTH_STREAM:
+            responses = method.handler(parsed(method.request, request.messages))
+            return Response(HTTPStatus.SWITCHING_PROTOCOLS, self._lines(method, responses))
         if request.method != "POST":
             return plain(HTTPStatus.METHOD_NOT_ALLOWED)
         return await (self._unary(method, request) if method.kind is CallKind.UNARY else self._stream(method, request))
 
     async def _unary(self, method: Method, request: Request) -> Response:
         try:
-            text = text_of(request)
+            text = text_of(request.body)
             if len(text) > LARGE_TEXT_CHARACTERS:
                 await turn()
             message = from_json(method.request, text)
@@ -104,7 +114,7 @@ class Gateway:
 
     async def _stream(self, method: Method, request: Request) -> Response:
         try:
-            messages = all_from_json(method.request, text_of(request))
+            messages = all_from_json(method.request, text_of(request.body))
             first = next(messages, None)
         except NotAMessageError as error:
             return failure(Code.UNKNOWN, str(error))
@@ -152,24 +162,29 @@ MAX_VALUES = 10_000
 """JSON values in a request. A value of a few bytes can take much time to convert."""
 
 
-def text_of(request: Request) -> str:
+def text_of(body: bytes) -> str:
     """Return the body as text; invalid UTF-8 becomes the replacement character, as in Go.
 
     Raises RequestError for more than `MAX_VALUES` values, counted by their separators. Separators inside strings count
     too, but no valid request has that many.
     """
     separators = 0
-    for start in range(0, len(request.body), COUNTED_BYTES):
-        part = request.body[start : start + COUNTED_BYTES]
+    for start in range(0, len(body), COUNTED_BYTES):
+        part = body[start : start + COUNTED_BYTES]
         separators += len(part) - len(part.translate(None, b",{"))
         if separators > MAX_VALUES:
             raise RequestError(Code.RESOURCE_EXHAUSTED, f"raftproof: more than {MAX_VALUES} JSON values in a request")
-    return request.body.decode("utf-8", "replace")
+    return body.decode("utf-8", "replace")
 
 
-async def one_by_one(messages: Iterable[Message]) -> AsyncIterator[Message]:
-    for message in messages:
-        yield message
+async def parsed(kind: type[Message], texts: AsyncIterator[bytes]) -> AsyncIterator[Message]:
+    """Yield the requests of a WebSocket, one for each of its messages. Raises RequestError."""
+    async for text in texts:
+        await turn()
+        try:
+            yield from_json(kind, text_of(text))
+        except NotAMessageError as error:
+            raise RequestError(Code.INVALID_ARGUMENT, str(error)) from None
 
 
 def failure(code: int, text: str) -> Response:

@@ -1,12 +1,16 @@
-"""Pages and JSON over HTTP, with whole or streaming responses: HTTP/1.1 connections (h11), and HTTP/2 streams."""
+"""Pages and JSON over HTTP, with whole or streaming responses: HTTP/1.1 (h11), WebSocket (wsproto) and HTTP/2."""
 
 import asyncio
-from collections.abc import AsyncGenerator, Awaitable, Callable, Mapping
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import aclosing
 from http import HTTPStatus
 from typing import NamedTuple, cast
 
 import h11
+import wsproto
+import wsproto.events as ws
+from wsproto.frame_protocol import CloseReason
+from wsproto.utilities import RemoteProtocolError
 
 from raftimpl.etcd.failures import report
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
@@ -41,6 +45,8 @@ class Request(NamedTuple):
     headers: Mapping[str, str]
     body: bytes
     query: str = ""
+    messages: AsyncIterator[bytes] | None = None
+    """Present if the client asks for a WebSocket. A streaming response with status 101 accepts it."""
 
 
 class Response(NamedTuple):
@@ -88,6 +94,7 @@ class HttpConnection(asyncio.Protocol):
         self._shared = shared
         self.request_bytes = self.response_bytes = 0
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=MAX_HEADER_BYTES)
+        self._websocket: wsproto.WSConnection | None = None
         self._is_streaming = self._is_stopping = self._has_ended = False
         self._has_input, self._may_write = asyncio.Event(), asyncio.Event()
         self._may_write.set()
@@ -147,13 +154,13 @@ class HttpConnection(asyncio.Protocol):
 
         During a streaming response, no further request is accepted: only reading shows that the client has gone.
         """
-        if self._is_streaming:
+        if self._is_streaming and self._websocket is None:
             if data.strip():
                 self._transport.close()
             return
         if self._is_answering or self._has_input.is_set():
             self._transport.pause_reading()
-        self._http.receive_data(data)
+        (self._websocket or self._http).receive_data(data)
         self._has_input.set()
 
     def eof_received(self) -> bool:
@@ -213,26 +220,37 @@ class HttpConnection(asyncio.Protocol):
                     body += event.data
                     if len(body) > MAX_BODY_BYTES:
                         raise h11.RemoteProtocolError(f"more than {MAX_BODY_BYTES} bytes", 413)
-                    self._count_request(len(body))
-                    self._shared.check_requests()
-                    if self._transport.is_closing():
-                        raise asyncio.CancelledError  # this connection had the most request bytes
+                    self._check_request_size(len(body))
                     await pace.step()
                 else:
                     if self._http.they_are_waiting_for_100_continue:
                         self._send(h11.InformationalResponse(status_code=100, headers=[]))
-                    if self._has_ended:
-                        self._transport.close()
-                    self._has_input.clear()
-                    self._transport.resume_reading()
-                    await self._has_input.wait()
+                    await self._wait_for_input()
                     pace = Pace()
         headers = {name.decode("ascii"): value.decode("latin-1") for name, value in head.headers}
         path, _, query = head.target.decode("ascii").partition("?")
-        return Request(head.method.decode("ascii"), path, headers, bytes(body), query[:MAX_QUERY_LENGTH])
+        self._headers = head.headers
+        messages = self._messages() if headers.get("upgrade", "").lower() == "websocket" else None
+        return Request(head.method.decode("ascii"), path, headers, bytes(body), query[:MAX_QUERY_LENGTH], messages)
+
+    def _check_request_size(self, size: int) -> None:
+        self._count_request(size)
+        self._shared.check_requests()
+        if self._transport.is_closing():
+            raise asyncio.CancelledError  # this connection had the most request bytes
+
+    async def _wait_for_input(self) -> None:
+        if self._has_ended:
+            self._transport.close()
+        self._has_input.clear()
+        self._transport.resume_reading()
+        await self._has_input.wait()
 
     async def _respond(self, response: Response) -> None:
         self._count_request(0)
+        if response.status == HTTPStatus.SWITCHING_PROTOCOLS and not isinstance(response.body, bytes):
+            await self._serve_websocket(response.body)
+            return
         self._send_response(response)
         if not isinstance(response.body, bytes):
             self._is_streaming = True
@@ -248,10 +266,58 @@ class HttpConnection(asyncio.Protocol):
     def _refuse(self, status: int, reason: str) -> None:
         """Send an error if no response has begun, and close the connection."""
         self._count_request(0)
-        if self._http.our_state in (h11.IDLE, h11.SEND_RESPONSE):
+        if self._websocket is None and self._http.our_state in (h11.IDLE, h11.SEND_RESPONSE):
             text = f"{status} {HTTPStatus(status).phrase}: {reason}"
             self._send_response(plain(status, text, {"Connection": "close"}))
         self._transport.close()
+
+    # WebSocket (RFC 6455)
+
+    async def _serve_websocket(self, lines: AsyncGenerator[bytes, None]) -> None:
+        """Complete the handshake, and send each line as a text message."""
+        websocket = wsproto.WSConnection(wsproto.ConnectionType.SERVER)
+        try:
+            websocket.initiate_upgrade_connection(list(self._headers), "/")
+        except (RemoteProtocolError, h11.ProtocolError, UnicodeError) as error:
+            raise h11.RemoteProtocolError(f"invalid WebSocket handshake: {error}") from None
+        self._websocket, self._is_streaming = websocket, True
+        self._send_frame(ws.AcceptConnection())
+        websocket.receive_data(self._http.trailing_data[0])
+        async with aclosing(lines):
+            async for line in lines:
+                self._send_frame(ws.TextMessage(line.rstrip().decode()))
+                await self._may_write.wait()
+        self._send_frame(ws.CloseConnection(CloseReason.NORMAL_CLOSURE))
+
+    def _send_frame(self, event: ws.Event) -> None:
+        if self._websocket is not None and not self._transport.is_closing():
+            self._transport.write(self._websocket.send(event))
+            if isinstance(event, ws.CloseConnection):
+                self._transport.close()
+
+    async def _messages(self) -> AsyncIterator[bytes]:
+        """Yield the client's messages and answer its pings. No bytes are read while the consumer is busy."""
+        assert self._websocket is not None
+        message = bytearray()
+        while not self._transport.is_closing():
+            pace = Pace()
+            for event in self._websocket.events():
+                if isinstance(event, ws.Ping | ws.CloseConnection):  # wsproto reports invalid frames as a close
+                    self._send_frame(event.response())
+                elif isinstance(event, ws.Message):
+                    message += event.data.encode() if isinstance(event.data, str) else event.data
+                    if len(message) > MAX_BODY_BYTES:
+                        self._send_frame(ws.CloseConnection(CloseReason.MESSAGE_TOO_BIG))
+                    if self._transport.is_closing():
+                        return
+                    self._check_request_size(len(message))
+                    if event.message_finished:
+                        yield bytes(message)
+                        message.clear()
+                        self._count_request(0)
+                await self._may_write.wait()
+                await pace.step()
+            await self._wait_for_input()
 
 
 class PageRequest(StreamHandler):

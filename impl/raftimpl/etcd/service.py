@@ -4,9 +4,10 @@ import asyncio
 import enum
 import re
 from collections import Counter
-from collections.abc import AsyncGenerator, Callable
+from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import aclosing
 from dataclasses import dataclass, field
+from types import ModuleType
 from typing import Any, TypeVar
 
 from google.protobuf.message import Message
@@ -55,9 +56,9 @@ class Method:
     """The number of calls that have ended, by their status codes."""
 
 
-def methods_of(service: object) -> list[Method]:
-    """Return the methods of a service in rpc.proto. Its class has handlers of their names in snake case."""
-    described = rpc.DESCRIPTOR.services_by_name[type(service).__name__]
+def methods_of(service: object, messages: ModuleType = rpc) -> list[Method]:
+    """Return the methods of a service in a .proto file. Its class has handlers of their names in snake case."""
+    described = messages.DESCRIPTOR.services_by_name[type(service).__name__]
     methods = []
     for method in described.methods:
         kind = CallKind.BOTH_STREAM if method.client_streaming else CallKind.SERVER_STREAM
@@ -67,7 +68,7 @@ def methods_of(service: object) -> list[Method]:
                 described.full_name,
                 method.name,
                 kind if method.server_streaming else CallKind.UNARY,
-                getattr(rpc, method.input_type.name),
+                getattr(messages, method.input_type.name),
                 getattr(service, handler),
             )
         )
@@ -112,6 +113,12 @@ def nested_too_deep() -> RequestError:
 
 
 Item = TypeVar("Item")
+
+
+async def one_by_one(items: Iterable[Item]) -> AsyncIterator[Item]:
+    for item in items:
+        yield item
+
 
 LEADER_TIMEOUT_S = 3.0
 """Time without a leader before these streams end: three election timeouts, as in etcd."""
