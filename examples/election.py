@@ -4,7 +4,7 @@
 
 The assumptions: no server fails, no message is lost, and messages are faster than election timeouts (Raft paper,
 section 5.6). Timeouts are random, so in the end one expires alone: here after at most three rounds with collisions.
-With --wrong, timeouts are not random. They may collide in every round, and the votes are split for ever.
+With --wrong, timeouts are not random. They may collide in every round, and the votes are split forever.
 """
 
 import sys

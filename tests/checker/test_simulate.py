@@ -174,7 +174,7 @@ def test_the_dice_are_the_same_everywhere() -> None:
 
 
 def chat(processes: int, network: Network = Network.LOSSY_DUPLICATING, lossy: bool = True) -> System:
-    """Processes that number what they say to all others, for ever."""
+    """Processes that number what they say to all others, forever."""
 
     class Chatter:
         def initial(self, pid: int) -> tuple[int, int]:

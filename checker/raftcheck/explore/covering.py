@@ -288,7 +288,7 @@ class CoveringSearch(CompiledSearch):
             self._judge_new()
 
     def _limit_replies(self, attempt: int) -> None:
-        """Check the limits while processes answer each other with new messages, perhaps for ever. Raises LimitError."""
+        """Check the limits while processes answer each other with new messages, perhaps forever. Raises LimitError."""
         self.watch.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
         if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
             raise LimitError("messages still growing in one combination of process states: bound your resends")

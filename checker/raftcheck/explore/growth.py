@@ -15,7 +15,7 @@ MIN_STATES, MIN_LEVELS, FACTOR = 1_000, 64, 4
 """Growth without new combinations after which a search looks for the cause: in states, or in levels."""
 
 MAX_SUSPICIONS = 4
-"""After so many such growths in a row, no loop is needed as evidence."""
+"""After this number of such growths in a row, no loop is needed as evidence."""
 
 MAX_LOOPS = 300
 """Loops of one path to try, the shortest first."""

@@ -3,7 +3,7 @@
 A behaviour is *weakly fair* if it takes every action that stays enabled. The actions are: any input of one process, and
 the delivery of one message. Losses are never required. As in TLA+, a step that changes nothing does not count.
 
-A fair behaviour avoids a goal for ever if it ends in a strongly connected component without the goal, in which every
+A fair behaviour avoids a goal forever if it ends in a strongly connected component without the goal, in which every
 action is taken or somewhere disabled (Lichtenstein and Pnueli, "Checking that finite state concurrent programs satisfy
 their linear specification", POPL 1985). Fairness tells processes apart, so the graph does not use symmetry.
 """

@@ -508,7 +508,7 @@ PRE_VOTE = Bounds(terms=2, entries=0, pre_vote=True)
 
 @mutant("Availability", PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=PROGRESS)
 class PreVoteKeepsTerm(Raft):
-    """A pre-vote tells nobody a newer term: the longer log and the later term refuse each other for ever."""
+    """A pre-vote does not spread a newer term: the longer log and the later term refuse each other forever."""
 
     def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
         request = input.message
@@ -531,7 +531,7 @@ class PreVoteInOldTerm(Raft):
 
 @mutant("Availability", PRE_VOTE, "hashicorp/raft #606 and #609", invisible=PROGRESS)
 class StaysWithDeadLeader(Raft):
-    """A server refuses pre-votes while it knows a leader, and knows it for ever."""
+    """A server refuses pre-votes while it knows a leader, and knows it forever."""
 
     def request_pre_votes(self, state: core.ServerState) -> core.Step:
         after, outputs = super().request_pre_votes(state)

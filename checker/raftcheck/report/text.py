@@ -125,7 +125,7 @@ def ending_text(found: Counterexample) -> str:
     end = f"Step {found.length}" if found.length else "At the start"
     if found.loop_start is not None:
         repeats = found.loop_start < found.length
-        end = f"Steps {found.loop_start + 1} to {found.length} repeat for ever" if repeats else "Nothing more happens"
+        end = f"Steps {found.loop_start + 1} to {found.length} repeat forever" if repeats else "Nothing more happens"
     return f"{end}: {found.explanation or 'the property is false'}"
 
 
@@ -160,7 +160,7 @@ def _mermaid_lines(found: Counterexample, labels: Labels) -> Iterator[str]:
     for number, event in enumerate(found.events, 1):
         name = labels.process(event.pid)
         if number - 1 == found.loop_start:
-            yield "loop for ever"
+            yield "loop forever"
         if isinstance(event.input, Deliver):
             arrow = "--x" if event.lost else "->>"
             sender = labels.process(event.input.sender)
