@@ -176,7 +176,10 @@ def test_every_known_bug_that_a_step_shows_is_shown_by_a_vector(
 ) -> None:
     harmful = {name for name, mutant in MUTANTS.items() if mutant.violates and not mutant.bounds.pre_vote}
     shown = {*selection.bugs, *with_snapshots.bugs, *with_members.bugs}
-    assert harmful - shown == {"change-before-own-commit"}, "the model requests a change only when it is possible"
+    assert harmful - shown == {
+        "change-before-own-commit",  # the model requests a change only when it is possible
+        "learner-refuses-vote",  # it needs a second election, and MEMBERS has one term
+    }
     special = ("compactions", "quorum_timeouts", "changes")
     plain = {name for name in harmful if not any(getattr(MUTANTS[name].bounds, bound) for bound in special)}
     assert plain - set(selection.bugs) == {"commit-beyond-match"}, "it needs a third server"
