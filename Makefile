@@ -1,6 +1,7 @@
 # make run    install and explore every behaviour of a three-server cluster
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests, with all their cases: real clusters, real etcd, other implementations
+# make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
 # make lint   ruff and mypy --strict
 # make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against Stateright if Rust is installed
@@ -14,7 +15,7 @@ PYTEST := $(BIN)/python -m pytest --dist worksteal -n $$(( $$(getconf _NPROCESSO
 # One process more than there are cores: some tests wait for servers.
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
-.PHONY: run install test thorough lint lint-pages bench docs proto clean
+.PHONY: run install test thorough kubernetes lint lint-pages bench docs proto clean
 
 run: install
 	$(BIN)/raftproof check
@@ -26,6 +27,9 @@ test: $(VENV)/installed-dev
 
 thorough: $(VENV)/installed-dev
 	THOROUGH=1 KILLS=200 $(PYTEST)
+
+kubernetes: $(VENV)/installed-dev
+	$(BIN)/python -m tests.kubernetes
 
 lint: $(VENV)/installed-dev
 	$(BIN)/ruff check .
@@ -64,4 +68,4 @@ $(VENV)/installed-docs: pyproject.toml | $(VENV)/python-is-new-enough
 	@touch $(VENV)/installed $@
 
 clean:
-	rm -rf $(VENV) site .mypy_cache .pytest_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) build site .mypy_cache .pytest_cache .ruff_cache .hypothesis

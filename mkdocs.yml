@@ -64,6 +64,7 @@ nav:
       - Operate a cluster: operations.md
       - Replace a failed server: replace.md
       - Back up and restore: backup.md
+      - Kubernetes on raftproof: kubernetes.md
       - Test servers under faults: torture.md
   - Reference:
       - Commands: commands.md

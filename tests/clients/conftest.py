@@ -32,8 +32,6 @@ class Place(NamedTuple):
     params=["store", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("etcd", "cluster"))],
 )
 def place(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Place]:
-    if request.param == "etcd" and (reason := systems.missing("etcd")):
-        pytest.skip(reason)
     with SYSTEMS[request.param](tmp_path_factory.mktemp("server")) as system:
         host, _, port = system.members[-1].client.partition(":")
         yield Place(host, int(port))

@@ -103,7 +103,7 @@ async def members_and_status(client: Any) -> None:
     members = [member.id async for member in client.members()]
     status = await client.status()
     assert status.leader.id in members
-    assert status.version == "3.4.23"
+    assert status.version == "3.5.36"
 
 
 async def errors(client: Any) -> None:

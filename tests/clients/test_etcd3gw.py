@@ -106,4 +106,4 @@ def test_lock(client: Any) -> None:
 def test_status_and_members(client: Any) -> None:
     status, members = client.status(), client.members()
     assert status["leader"] in [member["ID"] for member in members]
-    assert status["version"] == "3.4.23"
+    assert status["version"] == "3.5.36"

@@ -78,7 +78,7 @@ def shortened(answer: tuple[str, ...]) -> str:
     errors = [line[2:] for line in answer if re.match(r'! (Error|watch was)|\| \{"error"', line)]
     ending = [line[2:] for line in answer if line.startswith("=")]
     lines = errors or [line[2:] for line in answer if line.startswith("|")] or ending or ["(nothing)"]
-    error = re.fullmatch(r'\{"error":"(.*?)","message":.*', lines[0])
+    error = re.fullmatch(r'\{"error":"(.*?)","code":.*', lines[0])
     return error[1] if error else re.sub(r'"header":\{[^}]*\},?', "", lines[0])
 
 

@@ -112,8 +112,8 @@ MASKS = (
     ),
     Mask(
         "connection",
-        (rf"endpoint://client-(?P<hidden>{HEX}{{8}}(?:-{HEX}{{4}}){{3}}-{HEX}{{12}})/",),
-        "a random name that etcdctl gives to its connection",
+        (rf"etcd-endpoints://(?P<hidden>0x{HEX}+)/", r"LocalAddr: '(?P<hidden>[\d.:]+)'"),
+        "the name and the port of etcdctl's connection",
     ),
     Mask(
         "session",

@@ -30,6 +30,7 @@ from collections.abc import Callable, Iterable, Iterator
 from pathlib import Path
 from typing import Protocol
 
+from tests import toolchains
 from tests.differential.masks import Names, masked
 from tests.differential.systems import System
 from tests.differential.transcripts import Command, Entry
@@ -217,7 +218,8 @@ class Runner:
     def environment(self, line: str) -> dict[str, str]:
         """Return the variables for a command line; etcdctl wants its endpoints in one place only."""
         first = {} if "--endpoints" in line else {"ETCDCTL_ENDPOINTS": self.system.members[0].client}
-        return {"PATH": os.environ["PATH"], "HOME": str(self.variables["DIR"]), **first, **self.variables}
+        path = f"{toolchains.etcdctl().parent}:{os.environ['PATH']}"
+        return {"PATH": path, "HOME": str(self.variables["DIR"]), **first, **self.variables}
 
     def execute(self, command: Command) -> list[str]:
         try:

@@ -4,20 +4,23 @@ import base64
 import contextlib
 import http.client
 import json
-import shutil
 import socket
 import subprocess
 import sys
 import time
 import uuid
 from collections.abc import Callable, Iterator
-from itertools import chain
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
+from urllib.request import urlopen
 
 import pytest
 
+from tests import toolchains
 from tests.conftest import ROOT
+
+SYSTEMS = ("etcd", "raftproof")
 
 MAX_WAIT_S = 60.0
 """Seconds until a system that has been started must answer; far more than it takes."""
@@ -60,10 +63,10 @@ def free_ports(count: int) -> list[int]:
     return ports
 
 
-def post(endpoint: str, path: str, message: dict[str, Any]) -> dict[str, Any]:
+def post(endpoint: str, path: str, message: dict[str, Any], timeout_s: float = 10) -> dict[str, Any]:
     """Ask a server through its JSON gateway; OSError if it does not answer with success."""
     host, _, port = endpoint.partition(":")
-    connection = http.client.HTTPConnection(host, int(port), timeout=10)
+    connection = http.client.HTTPConnection(host, int(port), timeout=timeout_s)
     try:
         connection.request("POST", path, json.dumps(message))
         response = connection.getresponse()
@@ -101,6 +104,11 @@ def texts(logs: Path) -> str:
 def can_write(server: Server) -> None:
     """Raise OSError unless a server answers, and knows a leader. It leaves no trace in the store."""
     post(server.client, "/v3/kv/deleterange", {"key": base64.b64encode(b"none").decode()})
+
+
+def require_ready(server: Server) -> None:
+    """Raise OSError unless a server votes and is up to date."""
+    urlopen(f"http://{server.client}/readyz", timeout=10).close()
 
 
 def members_of(servers: list[Server], processes: list["subprocess.Popen[bytes]"]) -> System:
@@ -158,37 +166,37 @@ def names_and_places(count: int) -> list[tuple[str, str, str]]:
     ]
 
 
-def cluster(
-    program: list[str], options: dict[str, str], count: int, folder: Path
-) -> contextlib.AbstractContextManager[System]:
-    """Start a cluster, new and empty. Both programs have the same options."""
-    places = names_and_places(count)
-    servers = []
-    for name, client, peer in places:
-        flags = {
-            "name": name,
-            "data-dir": str(folder / name),
-            "listen-client-urls": f"http://{client}",
-            "advertise-client-urls": f"http://{client}",
-            "listen-peer-urls": f"http://{peer}",
-            "initial-advertise-peer-urls": f"http://{peer}",
-            "initial-cluster": ",".join(f"{name}=http://{peer}" for name, _, peer in places),
-            **options,
-        }
-        command = [*program, *chain(*((f"--{flag}", value) for flag, value in flags.items()))]
-        servers.append(Server(name, client, peer, command))
-    return started(servers, folder)
+def server_at(place: tuple[str, str, str], program: list[str], peers: dict[str, str], folder: Path) -> Server:
+    """Return a server of a cluster with these names and peer addresses. Both programs have the same options."""
+    name, client, peer = place
+    flags = {
+        "name": name,
+        "data-dir": str(folder / name),
+        "listen-client-urls": f"http://{client}",
+        "advertise-client-urls": f"http://{client}",
+        "listen-peer-urls": f"http://{peer}",
+        "initial-advertise-peer-urls": f"http://{peer}",
+        "initial-cluster": ",".join(f"{name}=http://{peer}" for name, peer in peers.items()),
+    }
+    return Server(name, client, peer, [*program, *(f"--{flag}={value}" for flag, value in flags.items())])
 
 
-def etcd(count: int, folder: Path) -> contextlib.AbstractContextManager[System]:
-    """Start a cluster of Debian's etcd."""
-    return cluster(["etcd"], {"logger": "zap", "log-level": "error"}, count, folder)
-
-
-def raftproof(count: int, folder: Path) -> contextlib.AbstractContextManager[System]:
-    """Start a cluster of this project's servers. Skips the test where what they need is not installed."""
+def program_of(system: str) -> list[str]:
+    """Return the command of a server of one of SYSTEMS. Skips the test where it is not available."""
+    if system == "etcd":
+        return [str(toolchains.etcd()), "--log-level=error"]
     pytest.importorskip("raftimpl.running.server", reason="the extra server is not installed", exc_type=ImportError)
-    return cluster([sys.executable, "-m", "raftcheck.cli", "serve"], {"log-level": "warn"}, count, folder)
+    return [sys.executable, "-m", "raftcheck.cli", "serve", "--log-level=warn"]
+
+
+def cluster(system: str, count: int, folder: Path, *options: str) -> contextlib.AbstractContextManager[System]:
+    """Start a new cluster of one of SYSTEMS."""
+    program, places = [*program_of(system), *options], names_and_places(count)
+    peers = {name: peer for name, _, peer in places}
+    return started([server_at(place, program, peers, folder) for place in places], folder)
+
+
+etcd, raftproof = (partial(cluster, system) for system in SYSTEMS)
 
 
 def local(folder: Path) -> contextlib.AbstractContextManager[System]:
@@ -196,9 +204,3 @@ def local(folder: Path) -> contextlib.AbstractContextManager[System]:
     name, client, peer = names_and_places(1)[0]
     arguments = ["-m", "tests.differential.local_server", "--name", name, "--client", client, "--peer", peer]
     return started([Server(name, client, peer, [sys.executable, *arguments])], folder)
-
-
-def missing(*programs: str) -> str | None:
-    """Return why there can be no run, if a program is not installed."""
-    absent = [program for program in programs if shutil.which(program) is None]
-    return f"not installed: {', '.join(absent)}" if absent else None

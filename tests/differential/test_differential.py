@@ -59,7 +59,6 @@ ETCD = [
 ]
 
 
-@pytest.mark.skipif(bool(systems.missing("etcd", "etcdctl", "bash")), reason="etcd or etcdctl is not installed")
 @pytest.mark.parametrize(("topic", "servers"), ETCD)
 def test_etcd_answers_as_recorded(topic: str, servers: int, tmp_path: Path, request: pytest.FixtureRequest) -> None:
     """With one server or three: what is masked is what the number of servers, or chance, decides."""
@@ -84,7 +83,6 @@ OUR_RUNS = [
 ]
 
 
-@pytest.mark.skipif(bool(systems.missing("etcdctl", "bash")), reason="etcdctl is not installed")
 @pytest.mark.parametrize(("topic", "start"), OUR_RUNS)
 def test_ours_answers_as_etcd_or_as_listed(
     topic: str, start: Start, tmp_path: Path, request: pytest.FixtureRequest

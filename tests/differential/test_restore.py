@@ -9,17 +9,19 @@ import pytest
 from raftimpl.running.configuration import ServerOptions
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
-from tests.differential import systems
+from tests import toolchains
 from tests.running.test_backups import restored, saved
+from tests.store.conftest import limit_of_etcd
 from tests.store.helpers import answer, ask
 from tests.store.random_requests import RandomRequests
 from tests.store.real_etcd import running_etcd
 from tests.store.test_real_etcd import assert_equal_events, leases_of
 
+__all__ = ["limit_of_etcd"]
+
 REQUESTS = 500
 
 
-@pytest.mark.skipif(bool(systems.missing("etcd", "etcdctl")), reason="etcd or etcdctl is not installed")
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_a_restored_store_equals_that_of_etcd(seed: int, tmp_path: Path) -> None:
     """The events since the last compaction, the revision and the leases, then the response to a write."""
@@ -45,5 +47,5 @@ def test_a_restored_store_equals_that_of_etcd(seed: int, tmp_path: Path) -> None
 
 
 def etcdctl(*arguments: str | Path) -> None:
-    command = ["etcdctl", "snapshot", *arguments]
+    command = [toolchains.etcdctl(), "snapshot", *arguments]
     subprocess.run(command, env=os.environ | {"ETCDCTL_API": "3"}, capture_output=True, check=True)

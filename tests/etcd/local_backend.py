@@ -22,6 +22,7 @@ class LocalBackend:
 
     cluster_id = 0xC1A
     member_id = MEMBER.id
+    quota_bytes = -1
     is_learner = False
 
     def __init__(self) -> None:

@@ -6,7 +6,6 @@
 import asyncio
 import json
 import re
-import shutil
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -19,12 +18,12 @@ import pytest
 from raftcheck.torture.ports import free_ports
 from raftimpl.etcd import gateway
 from raftimpl.etcd.gojson import all_from_json, to_json
+from tests import toolchains
 from tests.conftest import ROOT
 from tests.etcd.running import Served, http_request, served
 
 FOLDER = ROOT / "tests" / "etcd" / "cases"
 FILES = sorted(FOLDER.glob("*.txt"))
-ETCD = shutil.which("etcd")
 
 MASKS = (r'"(cluster_id|member_id)":"\d+",?', r'"raft_term":"\d+"', r",(?=})")
 
@@ -111,15 +110,13 @@ async def grpc_answer(one: Served, case: Case) -> str:
         return shown(200, to_json(await one.call(name, messages[0])))
     except grpc.aio.AioRpcError as error:
         code = error.code().value[0]
-        body = json.dumps({"error": error.details(), "message": error.details(), "code": code}, separators=(",", ":"))
+        body = json.dumps({"error": error.details(), "code": code, "message": error.details()}, separators=(",", ":"))
         return shown(int(gateway.STATUSES[code]), body)
 
 
 @pytest.fixture(scope="session")
 def etcd_starter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[[], int]]:
     """Start a new etcd whenever called; return its port."""
-    if ETCD is None:
-        pytest.skip("etcd is not installed")
     processes: list[subprocess.Popen[bytes]] = []
 
     def start() -> int:
@@ -129,7 +126,7 @@ def etcd_starter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[
                      "--initial-advertise-peer-urls", urls[1], "--initial-cluster", f"default={urls[1]}",
                      "--data-dir", str(tmp_path_factory.mktemp("etcd"))]  # fmt: skip
         processes.append(
-            subprocess.Popen([str(ETCD), *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            subprocess.Popen([toolchains.etcd(), *arguments], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         )
         for _ in range(200):
             try:
@@ -147,6 +144,7 @@ def etcd_starter(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Callable[
 
 
 @pytest.mark.parametrize("path", FILES, ids=lambda path: path.stem)
+@pytest.mark.thorough
 def test_etcd_answers_so(path: Path, etcd_starter: Callable[[], int], request: pytest.FixtureRequest) -> None:
     """The answers in the files are etcd's."""
     text = path.read_text()

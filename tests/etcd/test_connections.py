@@ -63,7 +63,7 @@ def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) 
         assert b"raftproof_client_connections 3.0\n" in found
         opened[1][1].close()
         await eventually(lambda: len(one.server._connections) < MOST)
-        assert b"3.4.23" in await talk(one.port, VERSION, enough=lambda received: b"}" in received)
+        assert b"3.5.36" in await talk(one.port, VERSION, enough=lambda received: b"}" in received)
         for _, writer in opened:
             writer.close()
 

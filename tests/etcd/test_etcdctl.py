@@ -55,7 +55,7 @@ SESSION: list[tuple[str, str]] = [
     ("lease grant 100", r"lease (\w+) granted with TTL\(100s\)\n"),
     ("lease list", r"found 1 leases\n\w+\n"),
     ("member list", "b0b, started, alone, http://127.0.0.1:2380, http://127.0.0.1:2379, false\n"),
-    ("endpoint status", r"127.0.0.1:\d+, b0b, 3.4.23, \d+ B, true, false, 2, \d+, \d+, \n"),
+    ("endpoint status", r"127.0.0.1:\d+, b0b, 3.5.36, \d+ B, true, false, 2, \d+, \d+, \n"),
     ("endpoint health", r"127.0.0.1:\d+ is healthy: successfully committed proposal: took = .*\n"),
     ("endpoint hashkv", r"127.0.0.1:\d+, \d+\n"),
     ("alarm list", ""),

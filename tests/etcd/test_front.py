@@ -22,9 +22,9 @@ from hypothesis import strategies as st
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.connections import ProtocolSniffer
-from raftimpl.etcd.http_server import MAX_BODY_BYTES
 from raftimpl.etcd.tls import ClientTls
 from raftimpl.http2 import frames as h2
+from raftimpl.http2.budgets import MAX_BODY_BYTES
 from raftimpl.http2.frames import PREFACE, Setting, frame, settings
 from raftimpl.http2.headers import HeaderDecoder, HeaderError, encode
 from tests.etcd.local_backend import LocalBackend
@@ -266,7 +266,7 @@ ALLOWED = [
 def test_what_is_allowed_by_http_2_and_of_no_use_here(data: bytes) -> None:
     async def scenario(one: Served) -> None:
         answer = frames(await talk(one.port, START + data + request(GET), enough=ends))
-        assert json.loads(next(payload for kind, _, _, payload in answer if kind == h2.DATA))["etcdserver"] == "3.4.23"
+        assert json.loads(next(payload for kind, _, _, payload in answer if kind == h2.DATA))["etcdserver"] == "3.5.36"
 
     run(scenario)
 
@@ -452,7 +452,7 @@ def test_tls(certificates: Path, mutual: bool) -> None:
             async with grpc.aio.secure_channel(f"localhost:{one.port}", credentials) as channel:
                 assert (await one._replace(channel=channel).put(b"a", bytes(1_000_000))).header.revision == 2
             for protocol in ("http/1.1", None):
-                assert b"3.4.23" in await version_over_tls(certificates, one.port, protocol, mutual)
+                assert b"3.5.36" in await version_over_tls(certificates, one.port, protocol, mutual)
             if mutual:
                 with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)):
                     await version_over_tls(certificates, one.port, None, mutual=False)
@@ -489,7 +489,7 @@ def test_over_tls_a_client_of_both_protocols_gets_http_2(certificates: Path) -> 
                 curl, *arguments, f"https://localhost:{one.port}/health", stdout=asyncio.subprocess.PIPE
             )
             output, _ = await process.communicate()
-            assert output == b'{"health":"true"} 2'
+            assert output == b'{"health":"true","reason":""} 2'
 
     asyncio.run(scenario())
 

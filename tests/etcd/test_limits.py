@@ -15,8 +15,7 @@ from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.gateway import body_of
 from raftimpl.etcd.gojson import to_json
 from raftimpl.etcd.kv import KV
-from raftimpl.etcd.service import ENVELOPE_BYTES, MAX_MESSAGE_BYTES, MAX_NESTED_TXNS, MAX_REQUEST_BYTES
-from raftimpl.store.checks import MAX_OPERATIONS
+from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, MAX_NESTED_TXNS
 from raftimpl.store.requests import Put
 from tests.etcd.running import Served, eventually, refusal, run
 
@@ -24,7 +23,7 @@ Code = grpc.StatusCode
 HAS_LEADER = (("hasleader", "true"),)
 
 HEAD_BYTES = rpc.PutRequest(key=b"k", value=bytes(2**20)).ByteSize() - 2**20
-LARGEST_VALUE = MAX_REQUEST_BYTES - ENVELOPE_BYTES - HEAD_BYTES
+LARGEST_VALUE = DEFAULTS.max_request_bytes - ENVELOPE_BYTES - HEAD_BYTES
 TOO_LARGE = (Code.INVALID_ARGUMENT, "etcdserver: request is too large")
 
 
@@ -38,7 +37,7 @@ def test_a_write_may_be_so_large_and_no_larger() -> None:
         assert await refusal(one.call("KV/Put", put(LARGEST_VALUE + 1))) == TOO_LARGE
         txn = rpc.TxnRequest(success=[rpc.RequestOp(request_put=put(LARGEST_VALUE))])
         assert await refusal(one.call("KV/Txn", txn)) == TOO_LARGE
-        key = bytes(MAX_REQUEST_BYTES)
+        key = bytes(DEFAULTS.max_request_bytes)
         assert await refusal(one.call("KV/DeleteRange", rpc.DeleteRangeRequest(key=key))) == TOO_LARGE
         assert (await one.call("KV/Range", rpc.RangeRequest(key=key))).count == 0
         read = rpc.TxnRequest(success=[rpc.RequestOp(request_range=rpc.RangeRequest(key=key))])
@@ -49,10 +48,10 @@ def test_a_write_may_be_so_large_and_no_larger() -> None:
 
 def test_a_message_may_be_so_large_and_no_larger() -> None:
     async def scenario(one: Served) -> None:
-        size = len(put(MAX_MESSAGE_BYTES).SerializeToString())
-        text = f"grpc: received message larger than max ({size} vs. {MAX_MESSAGE_BYTES})"
-        assert await refusal(one.call("KV/Put", put(MAX_MESSAGE_BYTES))) == (Code.RESOURCE_EXHAUSTED, text)
-        assert await refusal(one.call("KV/Put", put(MAX_MESSAGE_BYTES - 100))) == TOO_LARGE
+        size = len(put(DEFAULTS.max_message_bytes).SerializeToString())
+        text = f"grpc: received message larger than max ({size} vs. {DEFAULTS.max_message_bytes})"
+        assert await refusal(one.call("KV/Put", put(DEFAULTS.max_message_bytes))) == (Code.RESOURCE_EXHAUSTED, text)
+        assert await refusal(one.call("KV/Put", put(DEFAULTS.max_message_bytes - 100))) == TOO_LARGE
         await one.put(b"the connection is as good as before")
 
     run(scenario)
@@ -83,8 +82,8 @@ def test_a_transaction_may_have_so_many_operations() -> None:
         )
 
     async def scenario(one: Served) -> None:
-        assert len((await one.call("KV/Txn", txn(MAX_OPERATIONS))).responses) == 128
-        assert await refusal(one.call("KV/Txn", txn(MAX_OPERATIONS + 1))) == (
+        assert len((await one.call("KV/Txn", txn(DEFAULTS.max_txn_ops))).responses) == 128
+        assert await refusal(one.call("KV/Txn", txn(DEFAULTS.max_txn_ops + 1))) == (
             Code.INVALID_ARGUMENT,
             "etcdserver: too many operations in txn request",
         )
@@ -112,18 +111,6 @@ def test_operations_are_counted_before_they_are_looked_at(txn: rpc.TxnRequest) -
     async def scenario(one: Served) -> None:
         text = "etcdserver: too many operations in txn request"
         assert await refusal(one.call("KV/Txn", txn)) == (Code.INVALID_ARGUMENT, text)
-
-    run(scenario)
-
-
-def test_in_json_operations_are_counted_before_they_become_messages() -> None:
-    async def scenario(one: Served) -> None:
-        for field in ("compare", "success", "failure"):
-            body = json.dumps({field: [5] * 129})
-            status, answer = await one.http("POST", "/v3/kv/txn", body)
-            assert (status, json.loads(answer)["error"]) == (400, "etcdserver: too many operations in txn request")
-            status, answer = await one.http("POST", "/v3/kv/txn", json.dumps({field: [5] * 128}))
-            assert (status, json.loads(answer)["error"][:23]) == (400, "json: cannot unmarshal ")
 
     run(scenario)
 

@@ -25,7 +25,7 @@ def test_the_version_is_etcds_and_says_what_it_is() -> None:
     async def scenario(one: Served) -> None:
         status, body = await one.http("GET", "/version?pretty")
         versions = json.loads(body)
-        assert (status, versions["etcdserver"], versions["etcdcluster"]) == (200, "3.4.23", "3.4.0")
+        assert (status, versions["etcdserver"], versions["etcdcluster"]) == (200, "3.5.36", "3.5.0")
         assert re.fullmatch(r"\d+\.\d+\.\d+.*", versions["raftproof"])
 
     run(scenario)
@@ -34,9 +34,10 @@ def test_the_version_is_etcds_and_says_what_it_is() -> None:
 @pytest.mark.parametrize("trouble", ["leader", "delay"])
 def test_health(trouble: str) -> None:
     async def scenario(one: Served) -> None:
-        assert await one.http("GET", "/health") == (200, '{"health":"true"}')
+        assert await one.http("GET", "/health") == (200, '{"health":"true","reason":""}')
         setattr(one.backend, trouble, 0 if trouble == "leader" else 60)
-        assert await one.http("GET", "/health") == (503, '{"health":"false"}\n')
+        reason = "RAFT NO LEADER" if trouble == "leader" else "RANGE ERROR:no quorum has confirmed a read"
+        assert await one.http("GET", "/health") == (503, f'{{"health":"false","reason":"{reason}"}}\n')
 
     run(scenario)
 
@@ -143,7 +144,7 @@ def test_status_and_members_through_the_gateway() -> None:
         _, body = await one.http("POST", "/v3/maintenance/status", "{}")
         status = json.loads(body)
         assert set(status) >= {"header", "version", "leader", "raftTerm"}
-        assert (status["version"], status["leader"], status["raftTerm"]) == ("3.4.23", "2827", "2")
+        assert (status["version"], status["leader"], status["raftTerm"]) == ("3.5.36", "2827", "2")
         _, body = await one.http("POST", "/v3/cluster/member/list", "{}")
         assert json.loads(body)["members"] == [
             {"ID": "2827", "name": "alone", "peerURLs": ["http://127.0.0.1:2380"],

@@ -10,7 +10,7 @@ import pytest
 from raftimpl.etcd import mvcc_pb2 as mvcc
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd import watch_stream
-from raftimpl.etcd.service import MAX_REQUEST_BYTES, Leadership
+from raftimpl.etcd.service import DEFAULTS, Leadership
 from tests.etcd.local_backend import MEMBER, LocalBackend
 from tests.etcd.running import Served, eventually, run
 
@@ -233,7 +233,7 @@ def test_progress_is_told_to_whom_nothing_else_was(monkeypatch: pytest.MonkeyPat
             progress = await next_of(call)
         assert (progress.watch_id, progress.header.revision) == (0, 2)
 
-    monkeypatch.setattr("raftimpl.etcd.watch.PROGRESS_INTERVAL_S", 0.1)
+    monkeypatch.setattr("raftimpl.etcd.service.ApiOptions.progress_interval_s", 0.1)
     run(scenario)
 
 
@@ -263,7 +263,7 @@ def test_large_responses_come_in_fragments_if_the_client_can_take_them(in_fragme
         assert len(pieces) == (3 if in_fragments else 1)
         assert {piece.header.revision for piece in pieces} == {4}
         if in_fragments:
-            assert all(piece.ByteSize() <= MAX_REQUEST_BYTES + 100 for piece in pieces)
+            assert all(piece.ByteSize() <= DEFAULTS.max_request_bytes + 100 for piece in pieces)
 
     options = [("grpc.max_receive_message_length", -1)]
     run_with_channel(scenario, options)

@@ -1,15 +1,16 @@
-"""Every watch receives all its events in order, however slowly its client reads."""
+"""Every watch receives all its events in order, however slowly its client reads; no progress overtakes them."""
 
 import asyncio
 from collections.abc import AsyncIterator
 from typing import Any, NamedTuple
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd import watch_hub, watch_stream
+from raftimpl.etcd.service import ApiOptions
 from raftimpl.etcd.watch import Watch
 from raftimpl.etcd.watch_hub import WatchHub
 from raftimpl.etcd.watch_index import Watcher, WatchIndex
@@ -42,7 +43,7 @@ class Ask(NamedTuple):
 
 
 asks = st.builds(Ask, keys, st.sampled_from([b"", b"zz", b"\0"]), st.integers(0, 12), st.sampled_from([[], [0], [1]]))
-steps = st.lists(st.one_of(writes, asks, st.integers(1, 5)), max_size=30)
+steps = st.lists(st.one_of(writes, asks, st.integers(1, 5), st.none()), max_size=30)
 
 
 class Client:
@@ -51,10 +52,11 @@ class Client:
     def __init__(self, backend: LocalBackend) -> None:
         self.backend = backend
         self.requests: asyncio.Queue[rpc.WatchRequest] = asyncio.Queue()
-        self.responses = Watch(backend, WatchHub(backend)).watch(self._requests())
+        self.responses = Watch(backend, WatchHub(backend), ApiOptions(progress_interval_s=0)).watch(self._requests())
         self.heard: dict[int, list[tuple[int, bytes, int]]] = {}
         self.asked: list[tuple[Ask, int]] = []
         self.progress = 0
+        self.resume_after: dict[int, int] = {}
 
     async def _requests(self) -> AsyncIterator[rpc.WatchRequest]:
         while True:
@@ -78,6 +80,13 @@ class Client:
     def note(self, response: rpc.WatchResponse) -> None:
         if response.watch_id == -1:
             self.progress = response.header.revision
+        if response.events:
+            assert response.events[0].kv.mod_revision > self.resume_after.get(response.watch_id, 0), "overtaken"
+            self.resume_after[response.watch_id] = response.events[-1].kv.mod_revision
+        elif not response.created:
+            for id in self.resume_after if response.watch_id == -1 else [response.watch_id]:
+                assert response.header.revision >= self.resume_after[id], "a client would get events twice, or early"
+                self.resume_after[id] = response.header.revision
         heard = self.heard.setdefault(response.watch_id, [])
         heard += [(event.kv.mod_revision, event.kv.key, event.type) for event in response.events]
 
@@ -102,22 +111,29 @@ def wanted(ask: Ask, first: int, history: list[Event]) -> list[tuple[int, bytes,
     ]
 
 
-async def play(script: list[Write | Ask | int]) -> None:
+async def play(script: list[Write | Ask | int | None]) -> None:
     backend = LocalBackend()
     client = Client(backend)
     for step in script:
         if isinstance(step, Ask):
             client.requests.put_nowait(rpc.WatchRequest(create_request=rpc.WatchCreateRequest(
-                key=step.key, range_end=step.range_end, start_revision=step.start, filters=step.filters)))  # fmt: skip
-            before = len(client.heard)
-            while len(client.heard) == before:
+                key=step.key, range_end=step.range_end, start_revision=step.start, filters=step.filters,
+                progress_notify=True)))  # fmt: skip
+            while len(client.asked) not in client.heard:
                 client.note(await client._next())
+            client.resume_after[len(client.asked)] = step.start - 1
             client.asked.append((step, step.start or backend.store.revision + 1))
+        elif step is None:
+            client.requests.put_nowait(rpc.WatchRequest(progress_request={}))
         elif isinstance(step, int):
             for _ in range(step):
                 await asyncio.sleep(0)
         else:
             backend.apply(step)
+    while any(first > backend.store.revision + 1 for _, first in client.asked):
+        backend.apply(Put(b"d"))
+    while len(client.asked) and client.progress == backend.store.revision:
+        backend.apply(Put(b"d"))
     await client.finish()
     history = [event for _, events in backend.store.changes(2, 10_000) for event in events]
     for id, (ask, first) in enumerate(client.asked):
@@ -126,8 +142,9 @@ async def play(script: list[Write | Ask | int]) -> None:
 
 @pytest.mark.parametrize(("waiting", "at_once"), [(2 * 1024 * 1024, 1000), (1, 1000), (500, 2), (1, 1)])
 @given(script=steps)
+@example(script=[Ask(b"a", b"", 9, []), None, 5, 5])
 def test_every_watch_is_told_its_part_of_the_history(
-    script: list[Write | Ask | int], waiting: int, at_once: int
+    script: list[Write | Ask | int | None], waiting: int, at_once: int
 ) -> None:
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(watch_stream, "MAX_QUEUE_BYTES", waiting)

@@ -8,7 +8,6 @@ import pytest
 from websockets.asyncio.client import ClientConnection, connect
 from websockets.exceptions import InvalidStatus
 
-from raftimpl.etcd import http_server
 from raftimpl.etcd import rpc_pb2 as rpc
 from tests.etcd.running import Served, run
 
@@ -50,7 +49,7 @@ def test_a_lease_is_renewed_many_times() -> None:
 
 @pytest.mark.parametrize("path", ["watch", "lease/keepalive"])
 def test_invalid_input_ends_the_stream(path: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(http_server, "MAX_BODY_BYTES", 100)
+    monkeypatch.setattr("raftimpl.etcd.service.ApiOptions.max_message_bytes", 50)
 
     async def scenario(one: Served) -> None:
         async with opened(one, path) as no_json, opened(one, path) as large, opened(one, path) as unmasked:

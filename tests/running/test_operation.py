@@ -15,6 +15,7 @@ import pytest
 from raftcheck.cli.cluster import launch
 from raftcheck.cli.main import main
 from raftcheck.torture.ports import free_ports
+from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.running import server
 from raftimpl.running.compactor import compact_regularly
 from raftimpl.running.configuration import ServerConfiguration
@@ -136,6 +137,27 @@ def test_the_quota_stops_puts_everywhere_until_the_alarm_is_disarmed(tmp_path: P
         one.put("b", "x" * 3000)
         with grpc.insecure_channel(one.url.removeprefix("http://")) as channel:
             assert channel.unary_unary("/grpc.health.v1.Health/Check")(b"") == b"\x08\x01"
+
+
+def test_the_limits_of_requests_are_options(tmp_path: Path) -> None:
+    def puts(count: int) -> bytes:
+        return rpc.TxnRequest(
+            success=[{"request_put": {"key": b"%d" % n, "value": b"x"}} for n in range(count)]
+        ).SerializeToString()
+
+    options = ["--max-request-bytes=33554432", "--max-txn-ops=4000"]
+    with running(tmp_path, 2, options) as cluster:
+        cluster.wait_for_log(0, "--max-request-bytes is reduced to its maximum, 10485760")
+        cluster.client(0).put("json", "x" * 5_000_000)
+        with grpc.insecure_channel(cluster.client(1).url.removeprefix("http://")) as channel:
+            put, txn = (channel.unary_unary(f"/etcdserverpb.KV/{name}") for name in ("Put", "Txn"))
+            put(rpc.PutRequest(key=b"grpc", value=bytes(10_485_000)).SerializeToString())
+            with pytest.raises(grpc.RpcError, match="request is too large"):
+                put(rpc.PutRequest(key=b"grpc", value=bytes(10_486_000)).SerializeToString())
+            txn(puts(4000))
+            with pytest.raises(grpc.RpcError, match="too many operations"):
+                txn(puts(4001))
+        assert len(cluster.client(0).all_keys()) == 4002
 
 
 @pytest.mark.parametrize("write", [Put(b"a"), LeaseGrant(1, 5), Txn(failure=(Txn(success=(Put(b"a"),)),))])

@@ -2,7 +2,6 @@
 
 import base64
 import json
-import shutil
 import socket
 import subprocess
 import time
@@ -38,8 +37,8 @@ from raftimpl.store.requests import (
     TxnResponse,
     Write,
 )
+from tests import toolchains
 
-ETCD = shutil.which("etcd")
 Json = dict[str, Any]
 
 SECONDS_TO_START = 30
@@ -92,7 +91,7 @@ def running_etcd(folder: Path) -> Iterator[Etcd]:
     """Run an etcd within a context."""
     client, peer = (f"http://127.0.0.1:{port}" for port in free_ports(2))
     command = [
-        ETCD, "--name", "s", "--data-dir", str(folder / "data"), "--log-level", "error", "--logger", "zap",
+        toolchains.etcd(), "--name", "s", "--data-dir", str(folder / "data"), "--log-level", "error", "--logger", "zap",
         "--listen-client-urls", client, "--advertise-client-urls", client,
         "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", f"s={peer}",
     ]  # fmt: skip

@@ -360,8 +360,8 @@ def test_compacted_versions_take_no_memory() -> None:
 
 def test_the_hash_is_refused_for_the_same_revisions_as_in_etcd() -> None:
     store = store_after(A1, A2, B1, Compact(2))
-    assert store.hash(0) == store.hash(4) != store.hash(3)
-    for revision, refusal in ((2, "has been compacted"), (5, "is a future revision")):
+    assert store.hash(0) == store.hash(4) != store.hash(3) != store.hash(2)
+    for revision, refusal in ((1, "has been compacted"), (5, "is a future revision")):
         with pytest.raises(errors.RequestError, match=refusal):
             store.hash(revision)
 

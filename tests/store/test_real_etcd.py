@@ -8,9 +8,9 @@ from raftimpl.store.requests import LeaseGrant, LeaseRevoke, Put, Range
 from raftimpl.store.store import Store
 from tests.store.helpers import answer, ask
 from tests.store.random_requests import RandomRequests
-from tests.store.real_etcd import ETCD, Etcd, running_etcd
+from tests.store.real_etcd import Etcd, running_etcd
 
-pytestmark = pytest.mark.skipif(ETCD is None, reason="needs etcd on the path")
+pytestmark = pytest.mark.thorough
 
 REQUESTS = 2000
 

@@ -49,6 +49,8 @@ OPTIONS = {
     "strict-reconfig-check": option("Refuse changes of members that could cost the quorum. [default: true]", BOOL),
     "snapshot-count": option("Log entries between snapshots. [default: 10000]", "N"),
     "quota-backend-bytes": option("Size that raises the alarm NOSPACE; -1 for no limit. [default: 2 GiB]", "BYTES"),
+    "max-request-bytes": option("Size of a write, at most 10 MiB. [default: 1572864]", "BYTES"),
+    "max-txn-ops": option("Operations in a transaction, at most 16384. [default: 128]", "N"),
     "auto-compaction-mode": option("[default: periodic]", "periodic|revision"),
     "auto-compaction-retention": option("History to keep: a time such as 30m, or revisions. [default: all]", "AMOUNT"),
     "watch-progress-notify-interval": option("Time between notifications of idle watches. [default: 10m]", "TIME"),

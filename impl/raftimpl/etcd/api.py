@@ -19,10 +19,10 @@ from raftimpl.etcd.http_server import PageRequest, Request, Response, plain
 from raftimpl.etcd.kv import KV
 from raftimpl.etcd.lease import Lease
 from raftimpl.etcd.listener import Address
-from raftimpl.etcd.maintenance import ETCD_VERSION, Cluster, Maintenance
+from raftimpl.etcd.maintenance import ETCD_VERSION, Auth, Cluster, Maintenance
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
 from raftimpl.etcd.probes import PROBES, health_methods, probe
-from raftimpl.etcd.service import Leadership, methods_of
+from raftimpl.etcd.service import DEFAULTS, ApiOptions, Leadership, methods_of
 from raftimpl.etcd.tls import ClientTls
 from raftimpl.etcd.watch import Watch
 from raftimpl.etcd.watch_hub import WatchHub
@@ -34,7 +34,7 @@ from raftimpl.store.errors import RequestError
 STOP_CHECK_S = 0.01
 """Time between checks whether all calls have ended."""
 
-VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.4.0", "raftproof": version("raftproof")}
+VERSIONS = {"etcdserver": ETCD_VERSION, "etcdcluster": "3.5.0", "raftproof": version("raftproof")}
 """The etcd versions that clients check, and the version of raftproof."""
 
 PAGES = ("/version", "/metrics", *PROBES)
@@ -46,28 +46,31 @@ MAX_MONITORS = 20
 class ApiServer:
     """Serves gRPC, JSON and HTTP pages on the same addresses.
 
-    `listen` contains hosts and ports; port 0 selects a free one. `progress_interval_s` is that of `Watch`.
+    `listen` contains hosts and ports; port 0 selects a free one.
     """
 
     def __init__(
-        self, backend: Backend, listen: Sequence[Address], tls: ClientTls | None = None, progress_interval_s: float = 0
+        self, backend: Backend, listen: Sequence[Address], tls: ClientTls | None = None, options: ApiOptions = DEFAULTS
     ) -> None:
         self._backend = backend
         self._listen = listen
         self._tls = tls
         self._hub = WatchHub(backend)
         self._monitors: list[Connections] = []
-        kv, watch = KV(backend), Watch(backend, self._hub, progress_interval_s)
-        services = kv, watch, Lease(backend), Cluster(backend), Maintenance(backend)
+        kv, watch = KV(backend, options), Watch(backend, self._hub, options)
+        services = kv, watch, Lease(backend), Cluster(backend), Auth(backend), Maintenance(backend)
         self.methods = [method for service in services for method in methods_of(service)]
         self.methods += methods_of(Lock(backend, kv, watch), lock_pb2)
         self.methods += methods_of(Election(backend, kv, watch), election_pb2)
+        for method in self.methods:
+            method.max_message_bytes = options.max_message_bytes
         self._by_path = {
             f"/{method.service}/{method.name}".encode(): method for method in self.methods + health_methods()
         }
         self._leadership = Leadership(backend)
         self._gateway = Gateway(self.methods, self._leadership)
         self._connections = Connections(self._answer, self._accept)
+        self._connections.budgets.max_body_bytes = 2 * options.max_message_bytes
         self._metrics = Metrics(backend, self.methods, self._connections, watch)
 
     def _accept(self, connection: Http2Connection, stream: Stream, headers: Headers) -> StreamHandler:

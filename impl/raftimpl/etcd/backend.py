@@ -29,6 +29,7 @@ class Backend(Protocol):
 
     cluster_id: int
     member_id: int
+    quota_bytes: int
 
     @property
     def store(self) -> Store:

@@ -11,7 +11,6 @@ from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.service import MAX_NESTED_TXNS, nested_too_deep
 from raftimpl.store import errors
 from raftimpl.store import requests as store
-from raftimpl.store.checks import MAX_OPERATIONS
 from raftimpl.store.contents import Steps
 
 # Requests
@@ -50,7 +49,7 @@ def delete_range_request(message: rpc.DeleteRangeRequest) -> store.DeleteRange:
     return store.DeleteRange(message.key, message.range_end, message.prev_kv)
 
 
-def txn_request(message: rpc.TxnRequest, most: int = MAX_OPERATIONS, level: int = 1) -> store.Txn:
+def txn_request(message: rpc.TxnRequest, most: int, level: int = 1) -> store.Txn:
     """Return the transaction at a nesting level.
 
     Raises RequestError for an invalid operation, more than `most` operations in a list, and too many levels. These
@@ -69,13 +68,14 @@ def txn_request(message: rpc.TxnRequest, most: int = MAX_OPERATIONS, level: int 
 
 
 MAX_NESTED_OPERATIONS = 3_000
-"""Operations in a transaction, including those of nested transactions."""
+"""Operations in a transaction, including those of nested transactions, unless --max-txn-ops allows more."""
 
 
-def count_operations(message: rpc.TxnRequest) -> int:
+def count_operations(message: rpc.TxnRequest, max_txn_ops: int) -> int:
     """Return the number of operations, including those of nested transactions. Raises RequestError for too many."""
-    count = sum(1 for _ in islice(all_operations(message), MAX_NESTED_OPERATIONS + 1))
-    if count > MAX_NESTED_OPERATIONS:
+    most = max(MAX_NESTED_OPERATIONS, 2 * max_txn_ops)
+    count = sum(1 for _ in islice(all_operations(message), most + 1))
+    if count > most:
         raise errors.too_many_operations()
     return count
 

@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 from raftimpl.etcd.fairness import Pace, turn
 from raftimpl.etcd.gojson import NotAMessageError, all_from_json, from_json, pieces, written
 from raftimpl.etcd.http_server import Request, Response, plain
-from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, one_by_one, require_message_size
+from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, one_by_one
 from raftimpl.store.errors import Code, RequestError
 
 PREFIXES = ("/v3/", "/v3beta/")
@@ -39,8 +39,11 @@ ROUTES = {
     "maintenance/status": "Maintenance/Status",
     "maintenance/defragment": "Maintenance/Defragment",
     "maintenance/hash": "Maintenance/Hash",
+    "maintenance/hashkv": "Maintenance/HashKV",
+    "auth/status": "Auth/AuthStatus",
     "maintenance/snapshot": "Maintenance/Snapshot",
     "maintenance/transfer-leadership": "Maintenance/MoveLeader",
+    "maintenance/downgrade": "Maintenance/Downgrade",
     "lock/lock": "Lock/Lock",
     "lock/unlock": "Lock/Unlock",
     "election/campaign": "Election/Campaign",
@@ -57,7 +60,7 @@ STATUSES: dict[int, HTTPStatus] = {
     Code.DEADLINE_EXCEEDED: HTTPStatus.GATEWAY_TIMEOUT,
     Code.NOT_FOUND: HTTPStatus.NOT_FOUND,
     Code.RESOURCE_EXHAUSTED: HTTPStatus.TOO_MANY_REQUESTS,
-    Code.FAILED_PRECONDITION: HTTPStatus.PRECONDITION_FAILED,
+    Code.FAILED_PRECONDITION: HTTPStatus.BAD_REQUEST,
     Code.OUT_OF_RANGE: HTTPStatus.BAD_REQUEST,
     Code.UNIMPLEMENTED: HTTPStatus.NOT_IMPLEMENTED,
     Code.UNAVAILABLE: HTTPStatus.SERVICE_UNAVAILABLE,
@@ -83,7 +86,7 @@ class Gateway:
         if prefix is None:
             return None
         path = request.path.removeprefix(prefix)
-        if path.startswith(AUTH):
+        if path.startswith(AUTH) and path not in ROUTES:
             refusal = no_authentication(path.removeprefix(AUTH))
             return failure(refusal.code, refusal.text)
         method = self._routes.get(path)
@@ -102,14 +105,14 @@ class Gateway:
             if len(text) > LARGE_TEXT_CHARACTERS:
                 await turn()
             message = from_json(method.request, text)
-            require_message_size(message.ByteSize())
+            method.require_size(message.ByteSize())
             response: Message = await method.handler(message)
         except NotAMessageError as error:
             return failure(Code.INVALID_ARGUMENT, str(error))
         except RequestError as refusal:
-            method.ended[refusal.code] += 1
+            method.count(refusal.code)
             return failure(refusal.code, refusal.text)
-        method.ended[0] += 1
+        method.count(0)
         return Response(HTTPStatus.OK, await body_of(response), JSON, FROM_GRPC)
 
     async def _stream(self, method: Method, request: Request) -> Response:
@@ -134,13 +137,13 @@ class Gateway:
                 async for response in responses:
                     yield b'{"result":%b}\n' % await body_of(response)
         except RequestError as refusal:
-            method.ended[refusal.code] += 1
+            method.count(refusal.code)
             status = STATUSES.get(refusal.code, HTTPStatus.INTERNAL_SERVER_ERROR)
             error = {"grpc_code": int(refusal.code), "http_code": int(status), "message": refusal.text,
                      "http_status": status.phrase}  # fmt: skip
             yield written({"error": error}).encode() + b"\n"
         else:
-            method.ended[0] += 1
+            method.count(0)
 
 
 async def body_of(response: Message) -> bytes:
@@ -188,5 +191,5 @@ async def parsed(kind: type[Message], texts: AsyncIterator[bytes]) -> AsyncItera
 
 
 def failure(code: int, text: str) -> Response:
-    body = written({"error": text, "message": text, "code": int(code)})
+    body = written({"error": text, "code": int(code), "message": text})
     return Response(STATUSES.get(code, HTTPStatus.INTERNAL_SERVER_ERROR), body.encode(), JSON)

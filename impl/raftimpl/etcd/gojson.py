@@ -16,8 +16,6 @@ from google.protobuf.json_format import MessageToDict
 from google.protobuf.message import Message
 
 from raftimpl.etcd.service import nested_too_deep
-from raftimpl.store import errors
-from raftimpl.store.checks import MAX_OPERATIONS
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 
@@ -200,8 +198,6 @@ def set_field(message: Message, field: FieldDescriptor, value: object, level: in
     if field.is_repeated:
         if not isinstance(value, list):
             raise mismatch(value, RAW_LIST)
-        if len(value) > MAX_OPERATIONS and message.DESCRIPTOR.name == "TxnRequest":
-            raise errors.too_many_operations()  # before the conversion, which would take long
         if field.message_type is not None:
             for each in value:
                 fill(getattr(message, field.name).add(), each, level + 1)
@@ -250,7 +246,8 @@ def enum_number(enum: EnumDescriptor, value: object) -> int:
     if type(value) is not str:
         return integer_within(value, name, -(2**31), 2**31 - 1)
     if value not in enum.values_by_name:
-        raise NotAMessageError(f'unknown value "{value}" for enum {name}')
+        quoted = json.JSONEncoder(ensure_ascii=False).encode
+        raise NotAMessageError(f"unknown value {quoted(quoted(value))} for enum {enum.full_name}")
     return int(enum.values_by_name[value].number)
 
 

@@ -14,7 +14,7 @@ from google.protobuf.message import DecodeError, Message
 
 from raftimpl.etcd.failures import report
 from raftimpl.etcd.fairness import CONNECTION, wait_for_capacity
-from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, not_supported, require_message_size
+from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, not_supported
 from raftimpl.http2.headers import Headers, encode
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
@@ -39,8 +39,8 @@ UNITS = {b"H": 3600.0, b"M": 60.0, b"S": 1.0, b"m": 1e-3, b"u": 1e-6, b"n": 1e-9
 class MessageReader:
     """Splits received bytes into messages, and decodes them on demand to save memory."""
 
-    def __init__(self, kind: type[Message]) -> None:
-        self._kind = kind
+    def __init__(self, method: Method) -> None:
+        self._method = method
         self._data: bytes | bytearray = b""
         self._position = 0
 
@@ -62,14 +62,14 @@ class MessageReader:
         size = int.from_bytes(data[self._position + 1 : start], "big")
         if data[self._position]:
             raise not_supported("compressed messages")
-        require_message_size(size)
+        self._method.require_size(size)
         end = start + size
         if len(data) < end:
             return None
         try:
-            message = self._kind.FromString(bytes(data[start:end]))
+            message = self._method.request.FromString(bytes(data[start:end]))
         except DecodeError:
-            raise no_message(self._kind) from None
+            raise no_message(self._method.request) from None
         self._position = end
         return message, MESSAGE_HEAD_BYTES + size
 
@@ -102,7 +102,7 @@ class Call(StreamHandler):
         super().__init__(connection, stream)
         self._method = method
         self._leadership = leadership
-        self._reader = MessageReader(method.request)
+        self._reader = MessageReader(method)
         self._needs_leader = headers.get(b"hasleader") == b"true"
         self._is_over = False
         self._deadline: asyncio.TimerHandle | None = None
@@ -113,6 +113,7 @@ class Call(StreamHandler):
                 text = "malformed grpc-timeout: not 1 to 8 digits and one of H, M, S, m, u, n"
                 raise RequestError(Code.INTERNAL, text)
             self._deadline = asyncio.get_running_loop().call_later(int(match[1]) * UNITS[match[2]], self._expire)
+        method.started += 1
 
     def receive(self, data: bytes) -> None:
         if self._is_over:

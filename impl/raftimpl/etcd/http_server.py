@@ -15,14 +15,11 @@ from wsproto.utilities import RemoteProtocolError
 from raftimpl.etcd.failures import report
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
 from raftimpl.http2 import budgets
-from raftimpl.http2.budgets import MAX_HEADER_BYTES, MIB, BudgetExceededError, SharedBudgets
+from raftimpl.http2.budgets import MAX_HEADER_BYTES, BudgetExceededError, SharedBudgets
 from raftimpl.http2.frames import ErrorCode
 from raftimpl.http2.headers import Headers, encode
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
-
-MAX_BODY_BYTES = 4 * MIB
-"""The body of a request: larger than the largest request that the store accepts, in base64."""
 
 PLAIN_TEXT = "text/plain; charset=utf-8"
 
@@ -218,8 +215,8 @@ class HttpConnection(asyncio.Protocol):
                     head = event
                 elif isinstance(event, h11.Data):
                     body += event.data
-                    if len(body) > MAX_BODY_BYTES:
-                        raise h11.RemoteProtocolError(f"more than {MAX_BODY_BYTES} bytes", 413)
+                    if len(body) > self._shared.max_body_bytes:
+                        raise h11.RemoteProtocolError(f"more than {self._shared.max_body_bytes} bytes", 413)
                     self._check_request_size(len(body))
                     await pace.step()
                 else:
@@ -306,7 +303,7 @@ class HttpConnection(asyncio.Protocol):
                     self._send_frame(event.response())
                 elif isinstance(event, ws.Message):
                     message += event.data.encode() if isinstance(event.data, str) else event.data
-                    if len(message) > MAX_BODY_BYTES:
+                    if len(message) > self._shared.max_body_bytes:
                         self._send_frame(ws.CloseConnection(CloseReason.MESSAGE_TOO_BIG))
                     if self._transport.is_closing():
                         return
@@ -332,7 +329,7 @@ class PageRequest(StreamHandler):
 
     def receive(self, data: bytes) -> None:
         self._body += data
-        if len(self._body) > MAX_BODY_BYTES and self.task is None:
+        if len(self._body) > self.connection.shared.max_body_bytes and self.task is None:
             self.start(self._send(plain(HTTPStatus.REQUEST_ENTITY_TOO_LARGE)))
 
     def finish(self) -> None:

@@ -8,10 +8,11 @@ from raftimpl.etcd import conversion
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import PAUSE_RATIO, in_slices, turn, wait_for_capacity
-from raftimpl.etcd.service import header, require_size
+from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
 from raftimpl.store.checks import check, is_read_only
 from raftimpl.store.contents import Steps, result_of
 from raftimpl.store.errors import Code, RequestError
+from raftimpl.store.operations import KEYS_PER_OPERATION
 from raftimpl.store.requests import Compact, DeleteRange, Put, Range, Response, Txn
 
 LARGE_READ_KEYS = 300
@@ -32,7 +33,8 @@ KEY_S = 1e-6
 class KV:
     """Reads use this server's store; writes are replicated."""
 
-    def __init__(self, backend: Backend) -> None:
+    def __init__(self, backend: Backend, options: ApiOptions = DEFAULTS) -> None:
+        self._options = options
         self._backend = backend
         self._large_txn = asyncio.Lock()
 
@@ -64,24 +66,29 @@ class KV:
 
     async def _write(self, message: Message, request: Put | DeleteRange) -> Response:
         check(request)
-        require_size(message)
+        self._require_size(message)
         return await self._backend.write(request)
+
+    def _require_size(self, message: Message) -> None:
+        if message.ByteSize() + ENVELOPE_BYTES > self._options.max_request_bytes:
+            raise RequestError(Code.INVALID_ARGUMENT, "etcdserver: request is too large")
 
     async def txn(self, message: rpc.TxnRequest) -> Message:
         """Execute a transaction. A read-only one is not replicated."""
-        if conversion.count_operations(message) > LARGE_TXN_OPERATIONS:
+        if conversion.count_operations(message, self._options.max_txn_ops) > LARGE_TXN_OPERATIONS:
             await turn()
-        request = conversion.txn_request(message)
+        request = conversion.txn_request(message, self._options.max_txn_ops)
         check(request)
         work = self._backend.store.work_of(request)
-        if work > MAX_TXN_KEYS:
-            text = f"raftproof: a transaction that looks at more than {MAX_TXN_KEYS} keys"
+        most = max(MAX_TXN_KEYS, 3 * KEYS_PER_OPERATION * self._options.max_txn_ops)
+        if work > most:
+            text = f"raftproof: a transaction that looks at more than {most} keys"
             raise RequestError(Code.INVALID_ARGUMENT, text)
         if is_read_only(request):
             if not is_serializable(request):
                 await self._backend.confirm_read()
             return await self._read(request)
-        require_size(message)
+        self._require_size(message)
         write = self._write_with_pause(request, work) if work > LARGE_TXN_KEYS else self._backend.write(request)
         return await in_slices(self._message(await write))
 

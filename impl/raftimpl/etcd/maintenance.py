@@ -1,4 +1,4 @@
-"""The services Cluster and Maintenance: the members; status, hashes and snapshots of a server."""
+"""The services Cluster, Auth and Maintenance: the members; status, hashes and snapshots of a server."""
 
 import asyncio
 import hashlib
@@ -14,7 +14,7 @@ from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.requests import Alarm, Member
 from raftimpl.store.snapshots import StoreSnapshot
 
-ETCD_VERSION = "3.4.23"
+ETCD_VERSION = "3.5.36"
 """The version of etcd that this server is compatible with. Clients check it."""
 
 BLOB_BYTES = 32 * 1024
@@ -69,6 +69,16 @@ class Cluster:
         return rpc.MemberPromoteResponse(header=header(self._backend, 0), members=self._members())
 
 
+class Auth:
+    """Tells clients that they need no password. The other methods of this service are not supported."""
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+
+    async def auth_status(self, _: rpc.AuthStatusRequest) -> rpc.AuthStatusResponse:
+        return rpc.AuthStatusResponse(header=header(self._backend, self._backend.store.revision), authRevision=1)
+
+
 class Maintenance:
     """Operations on this server."""
 
@@ -81,7 +91,7 @@ class Maintenance:
         return header(self._backend, self._backend.store.revision)
 
     async def alarm(self, message: rpc.AlarmRequest) -> rpc.AlarmResponse:
-        """Return the alarms, or raise or end one. As in etcd, there is no header."""
+        """Return the alarms, or raise or end one."""
         activates = message.action == rpc.AlarmRequest.ACTIVATE
         if activates and message.alarm != rpc.AlarmType.NOSPACE:
             raise not_supported("other alarms than NOSPACE")
@@ -94,7 +104,8 @@ class Maintenance:
             members = frozenset({message.memberID})
         else:
             members = frozenset()
-        return rpc.AlarmResponse(alarms=[rpc.AlarmMember(memberID=id, alarm="NOSPACE") for id in sorted(members)])
+        alarms = [rpc.AlarmMember(memberID=id, alarm="NOSPACE") for id in sorted(members)]
+        return rpc.AlarmResponse(header=self._header(), alarms=alarms)
 
     async def status(self, _: rpc.StatusRequest) -> rpc.StatusResponse:
         """Return the status of the server, even without a leader."""

@@ -35,6 +35,7 @@ class Metrics(Collector):
     def collect(self) -> Iterator[Metric]:
         backend, counts, store = self._backend, self._backend.measurements(), self._backend.store
         leader, connections = backend.leader, self._connections
+        slow_watches = sum(stream.slow_watch_count for stream in self._streams)
         for name, text, value in (
             ("etcd_server_has_leader", "Whether a leader is known.", int(leader != 0)),
             ("etcd_server_is_leader", "Whether this server is the leader.", int(leader == backend.member_id)),
@@ -47,6 +48,9 @@ class Metrics(Collector):
             ("etcd_mvcc_db_total_size_in_use_in_bytes", "Size of the store.", store.size),
             ("etcd_debugging_mvcc_watch_stream_total", "Streams of watches.", len(self._streams)),
             ("etcd_debugging_mvcc_watcher_total", "Watches.", sum(stream.watch_count for stream in self._streams)),
+            ("etcd_debugging_mvcc_slow_watcher_total", "Watches that are behind.", slow_watches),
+            ("etcd_server_is_learner", "Whether this server does not vote.", int(backend.is_learner)),
+            ("etcd_server_quota_backend_bytes", "Size that raises the alarm NOSPACE.", backend.quota_bytes),
             ("raftproof_client_connections", "Connections of clients that are open.", len(connections)),
         ):
             yield GaugeMetricFamily(name, text, value)
@@ -69,18 +73,20 @@ class Metrics(Collector):
         for budget, times in connections.budgets.exceeded.items():
             exceeded.add_metric([budget], times)
         yield exceeded
-        calls = CounterMetricFamily(
-            "grpc_server_handled",
-            "Calls that have ended, over gRPC and as JSON.",
-            labels=["grpc_type", "grpc_service", "grpc_method", "grpc_code"],
-        )
+        yield from self._calls()
+        yield from self._process.collect()
+
+    def _calls(self) -> Iterator[Metric]:
+        labels = ["grpc_type", "grpc_service", "grpc_method"]
+        started = CounterMetricFamily("grpc_server_started", "Calls over gRPC and as JSON.", labels=labels)
+        ended = CounterMetricFamily("grpc_server_handled", "Calls that have ended.", labels=[*labels, "grpc_code"])
         for method in self._methods:
+            names = [method.kind.value, method.service, method.name]
+            started.add_metric(names, method.started)
             for code, count in sorted(method.ended.items()):
-                calls.add_metric([method.kind.value, method.service, method.name, CODE_NAMES[code]], count)
-        yield calls
-        requests = CounterMetricFamily("etcd_server_client_requests", "Calls that have ended.", labels=["type"])
+                ended.add_metric([*names, CODE_NAMES[code]], count)
+        requests = CounterMetricFamily("etcd_server_client_requests", "Calls of clients.", labels=["type"])
         for kind, is_unary in (("unary", True), ("stream", False)):
             methods = [method for method in self._methods if (method.kind is CallKind.UNARY) == is_unary]
-            requests.add_metric([kind], sum(method.ended.total() for method in methods))
-        yield requests
-        yield from self._process.collect()
+            requests.add_metric([kind], sum(method.started for method in methods))
+        yield from (started, ended, requests)

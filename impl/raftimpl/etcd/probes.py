@@ -8,6 +8,7 @@ from urllib.parse import parse_qs
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
 from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.gojson import written
 from raftimpl.etcd.http_server import Request, Response, plain
 from raftimpl.etcd.service import CallKind, Method
 from raftimpl.store.errors import Code, RequestError
@@ -30,15 +31,25 @@ async def probe(backend: Backend, request: Request) -> Response:
     query = parse_qs(request.query, keep_blank_values=True)
     excluded = query.get("exclude", [])
     if request.path == "/health":
-        check = "serializable_read" if query.get("serializable") == ["true"] else "linearizable_read"
-        if (backend.store.alarms and "NOSPACE" not in excluded) or await failure_of(backend, check):
-            return plain(HTTPStatus.SERVICE_UNAVAILABLE, '{"health":"false"}')
-        return Response(HTTPStatus.OK, b'{"health":"true"}')
+        reason = await unhealthy_reason(backend, "NOSPACE" in excluded, query.get("serializable") == ["true"])
+        body = written({"health": "false" if reason else "true", "reason": reason})
+        return plain(HTTPStatus.SERVICE_UNAVAILABLE, body) if reason else Response(HTTPStatus.OK, body.encode())
     failures = {check: await failure_of(backend, check) for check in CHECKS[request.path] if check not in excluded}
     lines = "".join(f"[-]{check} failed: {why}\n" if why else f"[+]{check} ok\n" for check, why in failures.items())
     if any(failures.values()):
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, lines)
     return plain(HTTPStatus.OK, f"{lines}ok" if "verbose" in query else "ok")
+
+
+async def unhealthy_reason(backend: Backend, ignores_alarm: bool, is_serializable: bool) -> str:
+    if backend.store.alarms and not ignores_alarm:
+        return "ALARM NOSPACE"
+    if is_serializable:
+        return ""
+    if not backend.leader:
+        return "RAFT NO LEADER"
+    failure = await failure_of(backend, "linearizable_read")
+    return f"RANGE ERROR:{failure}" if failure else ""
 
 
 async def failure_of(backend: Backend, check: str) -> str | None:

@@ -8,7 +8,7 @@ from collections.abc import AsyncGenerator, AsyncIterator, Callable, Iterable
 from contextlib import aclosing
 from dataclasses import dataclass, field
 from types import ModuleType
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from google.protobuf.message import Message
 
@@ -17,17 +17,27 @@ from raftimpl.etcd.backend import Backend
 from raftimpl.store import errors
 from raftimpl.store.errors import Code, RequestError
 
-MAX_REQUEST_BYTES = 1536 * 1024
-"""Maximum size of a write, as etcd's --max-request-bytes."""
-
-MAX_MESSAGE_BYTES = MAX_REQUEST_BYTES + 512 * 1024
-"""Maximum size of a message to the server, as in etcd."""
-
 MAX_NESTED_TXNS = 49
 """Maximum nesting of transactions. Protobuf decodes 100 levels of a response, where each transaction takes two."""
 
 ENVELOPE_BYTES = 17
 """Bytes that etcd adds to a request before it checks the size: a tag and an id."""
+
+
+class ApiOptions(NamedTuple):
+    """etcd's --max-request-bytes, --max-txn-ops and --watch-progress-notify-interval, with its defaults."""
+
+    max_request_bytes: int = 1536 * 1024
+    max_txn_ops: int = 128
+    progress_interval_s: float = 600.0
+
+    @property
+    def max_message_bytes(self) -> int:
+        """The maximum size of any message to the server; `max_request_bytes` limits only writes."""
+        return self.max_request_bytes + 512 * 1024
+
+
+DEFAULTS = ApiOptions()
 
 
 class CallKind(enum.Enum):
@@ -54,6 +64,19 @@ class Method:
     handler: Callable[[Any], Any]
     ended: Counter[int] = field(default_factory=lambda: Counter({0: 0}))
     """The number of calls that have ended, by their status codes."""
+    started: int = 0
+    max_message_bytes: int = DEFAULTS.max_message_bytes
+
+    def count(self, code: int) -> None:
+        """Count a call of the gateway as started and ended."""
+        self.started += 1
+        self.ended[code] += 1
+
+    def require_size(self, size: int) -> None:
+        """Raise RequestError for a message that is too large for gRPC."""
+        if size > self.max_message_bytes:
+            text = f"grpc: received message larger than max ({size} vs. {self.max_message_bytes})"
+            raise RequestError(Code.RESOURCE_EXHAUSTED, text)
 
 
 def methods_of(service: object, messages: ModuleType = rpc) -> list[Method]:
@@ -79,19 +102,6 @@ def header(backend: Backend, revision: int) -> rpc.ResponseHeader:
     return rpc.ResponseHeader(
         cluster_id=backend.cluster_id, member_id=backend.member_id, revision=revision, raft_term=backend.raft_term
     )
-
-
-def require_size(message: Message) -> None:
-    """Raise RequestError for a request that is too large for the log."""
-    if message.ByteSize() + ENVELOPE_BYTES > MAX_REQUEST_BYTES:
-        raise RequestError(Code.INVALID_ARGUMENT, "etcdserver: request is too large")
-
-
-def require_message_size(size: int) -> None:
-    """Raise RequestError for a message that is too large for gRPC."""
-    if size > MAX_MESSAGE_BYTES:
-        text = f"grpc: received message larger than max ({size} vs. {MAX_MESSAGE_BYTES})"
-        raise RequestError(Code.RESOURCE_EXHAUSTED, text)
 
 
 def not_supported(feature: str) -> RequestError:

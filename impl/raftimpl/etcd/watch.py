@@ -9,12 +9,11 @@ from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import turn
 from raftimpl.etcd.range_tree import FROM_KEY
+from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.etcd.watch_hub import WatchHub
 from raftimpl.etcd.watch_index import Watcher
 from raftimpl.etcd.watch_stream import NO_WATCH, WatchStream
-
-PROGRESS_INTERVAL_S, MIN_PROGRESS_INTERVAL_S = 600.0, 0.1
-"""Time between progress notifications of an idle watch, as in etcd."""
+from raftimpl.store import errors
 
 REQUESTS_PER_TURN = 20
 """Requests of a stream to process before others are served."""
@@ -24,17 +23,17 @@ MAX_FILTERS = 100
 
 
 class Watch:
-    """Serves streams that contain any number of watches. A `progress_interval_s` of 0 is the default one."""
+    """Serves streams that contain any number of watches."""
 
-    def __init__(self, backend: Backend, hub: WatchHub, progress_interval_s: float = 0) -> None:
+    def __init__(self, backend: Backend, hub: WatchHub, options: ApiOptions = DEFAULTS) -> None:
         self.streams: set[WatchStream] = set()
-        self._interval_s = max(MIN_PROGRESS_INTERVAL_S, progress_interval_s or PROGRESS_INTERVAL_S)
+        self._options = options
         self._backend = backend
         self._hub = hub
 
     async def watch(self, requests: AsyncIterator[rpc.WatchRequest]) -> AsyncGenerator[rpc.WatchResponse, None]:
         """Process requests and send events until the client cancels, even after its last request."""
-        stream = WatchStream(self._backend, self._hub)
+        stream = WatchStream(self._backend, self._hub, self._options.max_request_bytes)
         self.streams.add(stream)
         tasks = [
             asyncio.ensure_future(end_on_failure(stream, work))
@@ -53,7 +52,7 @@ class Watch:
 
     async def _send_progress(self, stream: WatchStream) -> None:
         while True:
-            await asyncio.sleep(self._interval_s)
+            await asyncio.sleep(self._options.progress_interval_s)
             await stream.wait_for_capacity()
             self._hub.when_synced(stream.send_progress)
 
@@ -85,7 +84,9 @@ async def take_requests(stream: WatchStream, requests: AsyncIterator[rpc.WatchRe
 def create(stream: WatchStream, ids: Iterator[int], request: rpc.WatchCreateRequest) -> None:
     key = request.key or b"\0"
     reason = ""
-    if request.range_end and request.range_end != FROM_KEY and request.range_end <= key:
+    if request.start_revision < 0:
+        reason = errors.compacted().text
+    elif request.range_end and request.range_end != FROM_KEY and request.range_end <= key:
         reason = "mvcc: watcher range is empty"
     elif request.watch_id and request.watch_id in stream:
         reason = "mvcc: duplicate watch ID provided on the WatchStream"

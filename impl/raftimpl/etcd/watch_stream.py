@@ -14,7 +14,7 @@ from raftimpl.etcd import mvcc_pb2 as mvcc
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import Pace, enqueue
-from raftimpl.etcd.service import MAX_REQUEST_BYTES, header
+from raftimpl.etcd.service import DEFAULTS, header
 from raftimpl.etcd.watch_hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
 from raftimpl.etcd.watch_index import EventBatch, Watcher, WatchIndex
 from raftimpl.store.requests import Event
@@ -38,15 +38,17 @@ NO_WATCH = -1
 class WatchStream:
     """The watches of one call."""
 
-    def __init__(self, backend: Backend, hub: WatchHub) -> None:
+    def __init__(self, backend: Backend, hub: WatchHub, fragment_bytes: int = DEFAULTS.max_request_bytes) -> None:
+        self._fragment_bytes = fragment_bytes
         self._backend = backend
         self._hub = hub
         self._watchers: dict[int, Watcher] = {}
         self._behind = WatchIndex()
+        self._future: set[Watcher] = set()
         self._queue: deque[tuple[int, rpc.WatchResponse]] = deque()
         self._queue_bytes = 0
         self._progress_requested = False
-        self._last_event_revision = 0
+        self._min_progress = 0
         self._work = asyncio.Event()
         self._fell_behind = asyncio.Event()
         self._room = asyncio.Event()
@@ -62,10 +64,18 @@ class WatchStream:
     def watch_count(self) -> int:
         return len(self._watchers)
 
+    @property
+    def slow_watch_count(self) -> int:
+        return sum(1 for _ in self._behind)
+
     def add(self, watcher: Watcher) -> None:
         """Add a watch, and confirm it to the client."""
         self._watchers[watcher.id] = watcher
         self.send(watcher.id, created=True)
+        if watcher.next_revision > self.revision + 1:
+            self._future.add(watcher)
+        else:
+            self._min_progress = max(self._min_progress, watcher.next_revision - 1)
         if not self._hub.join(watcher):
             self._behind.add(watcher)
             self._fell_behind.set()
@@ -84,7 +94,8 @@ class WatchStream:
     def send_progress(self, revision: int) -> None:
         """Send a progress notification to each watch that requested it and has been idle."""
         for watcher in self._watchers.values():
-            if watcher.wants_progress and not watcher.was_notified and watcher not in self._behind:
+            is_synced = watcher not in self._behind and watcher.next_revision <= revision + 1
+            if watcher.wants_progress and not watcher.was_notified and is_synced:
                 self.send(watcher.id, revision)
             watcher.was_notified = False
 
@@ -132,7 +143,10 @@ class WatchStream:
     async def responses(self) -> AsyncGenerator[rpc.WatchResponse, None]:
         number = 0
         while True:
-            while self._queue:
+            if self._progress_requested and not self._behind:  # under load, the queue may never be empty
+                self._progress_requested = False
+                self._hub.when_synced(self._answer_progress)
+            if self._queue:
                 number += 1
                 if number % RESPONSES_PER_ROUND == 0:
                     await asyncio.sleep(0)
@@ -141,20 +155,21 @@ class WatchStream:
                 if self._queue_bytes < MAX_QUEUE_BYTES:
                     self._room.set()
                 yield response
-            if self._failure is not None:
+            elif self._failure is not None:
                 raise self._failure
-            if self._progress_requested and not self._behind:
-                self._progress_requested = False
-                self._hub.when_synced(self._answer_progress)
             else:
                 self._work.clear()
                 await self._work.wait()
 
     def _answer_progress(self, revision: int) -> None:
-        """Send the revision up to which all events have been sent, and none later."""
-        if self._behind or revision < self._last_event_revision:
+        """Send the revision up to which all events have been sent, and none later.
+
+        A client resumes all its watches there. So, as in etcd, there is no answer while one starts in the future.
+        """
+        if self._behind or revision < self._min_progress:
             self.request_progress()
-        else:
+        elif all(watcher.next_revision <= revision + 1 for watcher in self._future):
+            self._future.clear()
             self.send(NO_WATCH, revision)
 
     def close(self) -> None:
@@ -172,16 +187,17 @@ class WatchStream:
 
     def _remove(self, watcher: Watcher) -> None:
         del self._watchers[watcher.id]
+        self._future.discard(watcher)
         self._behind.discard(watcher)
         self._hub.leave(watcher)
 
     def _send_events(self, watcher: Watcher, revision: int, events: Sequence[Event]) -> None:
         watcher.was_notified = True
-        self._last_event_revision = max(self._last_event_revision, events[-1].kv.mod_revision)
+        self._min_progress = max(self._min_progress, events[-1].kv.mod_revision)
         size = RESPONSE_BYTES + sum(map(size_of, events))
         compacted = self._backend.store.compact_revision  # the versions that this revision has replaced are gone
         converted = [conversion.event(e, watcher.with_prev_kv and e.kv.mod_revision > compacted) for e in events]
-        pieces = fragments(converted) if watcher.in_fragments and size > MAX_REQUEST_BYTES else [converted]
+        pieces = fragments(converted, self._fragment_bytes) if watcher.in_fragments else [converted]
         for number, piece in enumerate(pieces, start=1):
             self.send(watcher.id, revision, size // len(pieces), fragment=number < len(pieces), events=piece)
 
@@ -247,13 +263,13 @@ def within_size(changes: Iterable[tuple[int, Sequence[Event]]]) -> Iterator[tupl
             return
 
 
-def fragments(events: Sequence[mvcc.Event]) -> list[list[mvcc.Event]]:
-    """Split events into lists no larger than a request, except for single large events."""
+def fragments(events: Sequence[mvcc.Event], max_bytes: int) -> list[list[mvcc.Event]]:
+    """Split events into lists of at most `max_bytes`, except for single large events."""
     pieces: list[list[mvcc.Event]] = [[]]
     size = 0
     for event in events:
         more = event.ByteSize() + 8
-        if pieces[-1] and size + more > MAX_REQUEST_BYTES:
+        if pieces[-1] and size + more > max_bytes:
             pieces.append([])
             size = 0
         pieces[-1].append(event)

@@ -45,10 +45,13 @@ MAX_STREAMS = 10_000
 STREAM_BYTES = 4 * KIB
 """Memory counted for a stream, in addition to its request."""
 
-STREAM_WINDOW_BYTES = 5 * MIB
+STREAM_WINDOW_BYTES = 11 * MIB
 """Flow-control window of a stream: more than the largest request."""
 
 CONNECTION_WINDOW_BYTES = 64 * MIB
+
+MAX_BODY_BYTES = 4 * MIB
+"""Size of a request in JSON, unless the server allows larger ones."""
 
 MAX_REQUEST_BYTES_PER_CONNECTION = 64 * MIB
 """Requests in memory, incomplete or in progress. A call beyond the limit is refused; the client may retry it."""
@@ -222,6 +225,7 @@ class SharedBudgets:
         self.request_bytes = 0
         self.response_bytes = 0
         self.exceeded = Counter(dict.fromkeys(Budget, 0))
+        self.max_body_bytes = MAX_BODY_BYTES
         self.turns = Turns()
         self._connections = connections
         self._stall_check: asyncio.TimerHandle | None = None

@@ -46,12 +46,12 @@ class NodeBackend:
         self._configuration, self._node, self._client_urls = configuration, node, client_urls
         self._ask_ttl, self._is_connected = ask_ttl, is_connected
         self.confirm_read = node.confirm_read
-        self._quota_bytes = configuration.options.quota_backend_bytes or DEFAULT_QUOTA_BYTES
+        self.quota_bytes = configuration.options.quota_backend_bytes or DEFAULT_QUOTA_BYTES
 
     async def write(self, request: Write) -> Response:
         """Replicate a write. If it exceeds this server's quota, raise the alarm for the whole cluster instead."""
         added = added_bytes(request)
-        if added and 0 < self._quota_bytes < self.store.size + added:
+        if added and 0 < self.quota_bytes < self.store.size + added:
             if self.member_id not in self.store.alarms:
                 await self._node.write(Alarm(self.member_id, is_active=True))
             raise errors.no_space()
@@ -193,7 +193,7 @@ class NodeBackend:
             return
         if not is_learner and not started == len(voters) == 1 and started < majority(len(voters) + 1):
             raise errors.not_enough_started()
-        if self._connected(voters) < len(voters):
+        if len(voters) > 1 and self._connected(voters) < majority(len(voters) + 1):
             raise errors.unhealthy()
 
     def _require_quorum_after_removal(self, removed: Member) -> None:

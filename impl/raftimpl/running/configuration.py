@@ -13,15 +13,20 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.core.types import RaftError
+from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.etcd.tls import ClientTls as TlsFiles
 from raftimpl.running.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
 from raftimpl.running.folder import Members, recorded_members
 from raftimpl.running.limits import Limits, Retention, Timing
 from raftimpl.running.logs import LEVELS
+from raftimpl.store.checks import MAX_OPERATIONS
 from raftimpl.store.requests import Member
 
-MAX_ELECTION_TIMEOUT_MS = 50_000
-"""The same limit as in etcd."""
+MAX_ELECTION_TIMEOUT_MS, MIN_PROGRESS_INTERVAL_S = 50_000, 0.1
+"""The same limits as in etcd."""
+
+MAX_REQUEST_BYTES = 10 << 20
+"""The largest --max-request-bytes that etcd recommends. Such a request fits into one message between servers."""
 
 
 class ConfigurationError(RaftError):
@@ -50,6 +55,8 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     strict_reconfig_check: bool = True
     snapshot_count: int = Limits().snapshot_entries
     quota_backend_bytes: int = 0
+    max_request_bytes: int = DEFAULTS.max_request_bytes
+    max_txn_ops: int = DEFAULTS.max_txn_ops
     auto_compaction_mode: str = "periodic"
     auto_compaction_retention: str = "0"
     watch_progress_notify_interval: str = "0"
@@ -106,7 +113,7 @@ class ServerConfiguration(NamedTuple):
     peer_tls: TlsFiles | None
     listen_metrics: tuple[Url, ...]
     retention: Retention
-    progress_interval_s: float
+    api: ApiOptions
 
     @property
     def me(self) -> Member:
@@ -114,6 +121,9 @@ class ServerConfiguration(NamedTuple):
 
     def warnings(self) -> Iterator[str]:
         yield from self.options.notes
+        for name in ("max_request_bytes", "max_txn_ops"):
+            if getattr(self.options, name) > (most := getattr(self.api, name)):
+                yield f"--{name.replace('_', '-')} is reduced to its maximum, {most}"
         for url in (*self.listen_clients, *self.listen_peers):
             if url.scheme == "http" and not url.is_loopback:
                 yield f"{url} is open to other machines without TLS: anyone who reaches it can read and write all data"
@@ -206,7 +216,16 @@ def configuration_of(options: ServerOptions) -> ServerConfiguration:
         peer_tls=peer_tls,
         listen_metrics=listen_metrics,
         retention=retention_of(o.auto_compaction_mode, o.auto_compaction_retention or "0"),
-        progress_interval_s=seconds_of("watch-progress-notify-interval", o.watch_progress_notify_interval, "ns"),
+        api=api_options_of(options),
+    )
+
+
+def api_options_of(options: ServerOptions) -> ApiOptions:
+    interval_s = seconds_of("watch-progress-notify-interval", options.watch_progress_notify_interval, "ns")
+    return ApiOptions(
+        min(options.max_request_bytes, MAX_REQUEST_BYTES),
+        min(options.max_txn_ops, MAX_OPERATIONS),
+        max(MIN_PROGRESS_INTERVAL_S, interval_s or DEFAULTS.progress_interval_s),
     )
 
 
@@ -258,7 +277,7 @@ def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condi
             yield f"invalid --{name.replace('_', '-')} {text!r}: expected text in UTF-8, without NUL"
     if not options.name:
         yield "invalid --name '': expected a name that is unique in the cluster"
-    for name in ("heartbeat_interval", "election_timeout", "snapshot_count"):
+    for name in ("heartbeat_interval", "election_timeout", "snapshot_count", "max_request_bytes", "max_txn_ops"):
         if getattr(options, name) < 1:
             yield f"invalid --{name.replace('_', '-')} {getattr(options, name)}: expected at least 1"
     if options.election_timeout < 5 * options.heartbeat_interval:

@@ -13,8 +13,6 @@ WITHOUT_EFFECT = {
     "initial-corrupt-check|corrupt-check-time|compact-hash-check-.*": "files have checksums; stores are not compared",
     "backend-.*|compaction-(batch-limit|sleep-interval)": "the store is in memory",
     "wal-dir|max-wals|max-snapshots": "the log and the snapshots are in --data-dir, as long as they are needed",
-    "max-request-bytes": "the limit stays 1.5 MiB",
-    "max-txn-ops": "the limit stays 128",
     "cipher-suites|tls-max-version": "TLS 1.2 and 1.3 are used, with the ciphers of Python's ssl module",
     "grpc-keepalive-.*|max-concurrent-streams|socket-reuse-.*": "connections have fixed settings",
     "metrics|enable-(pprof|v2|grpc-gateway)": "the pages of a server are fixed",

@@ -107,7 +107,7 @@ async def serve(configuration: ServerConfiguration) -> None:
             configuration, node, transport.client_urls, transport.remaining_ttl, transport.is_connected
         )
         client_addresses = [(url.host, url.port) for url in configuration.listen_clients]
-        api = ApiServer(backend, client_addresses, configuration.client_tls, configuration.progress_interval_s)
+        api = ApiServer(backend, client_addresses, configuration.client_tls, configuration.api)
         with listen_errors("listen-client-urls", configuration.listen_clients):
             await api.start()
         stack.push_async_callback(api.stop, SHUTDOWN_TIMEOUT_S)

@@ -12,15 +12,15 @@ from raftimpl.store import errors
 from raftimpl.store.contents import VERSION_OVERHEAD_BYTES
 from raftimpl.store.requests import DeleteRange, LeaseGrant, Operation, Put, Range, Txn, Write
 
-MAX_OPERATIONS = 128
-"""Operations in a transaction, as in etcd's --max-txn-ops."""
+MAX_OPERATIONS, MAX_NESTING = 16_384, 128
+"""Limits of a transaction. They are equal on all servers; --max-txn-ops only limits the requests to one of them."""
 
 
 def check(request: Write | Range) -> None:
     """Raise RequestError for an invalid request. Compactions and leases are checked against the store only.
 
     The length of a transaction is that of the longest of its three lists. The operations of nested transactions count
-    too, so the limit also bounds the nesting.
+    too.
     """
     if isinstance(request, Put):
         if not request.key:
@@ -55,15 +55,15 @@ def is_read_only(request: Txn) -> bool:
     )
 
 
-def _check_operations(request: Txn, limit: int) -> None:
+def _check_operations(request: Txn, limit: int, level: int = 0) -> None:
     count = max(len(request.compare), len(request.success), len(request.failure))
-    if count > limit:
+    if count > limit or level > MAX_NESTING:
         raise errors.too_many_operations()
     if not all(compare.key for compare in request.compare):
         raise errors.empty_key()
     for operation in (*request.success, *request.failure):
         if isinstance(operation, Txn):
-            _check_operations(operation, limit - count)
+            _check_operations(operation, limit - count, level + 1)
         else:
             check(operation)
 

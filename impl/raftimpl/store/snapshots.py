@@ -153,7 +153,7 @@ class StoreSnapshot:
         Only comparable between stores with the same compact revision. Takes time proportional to the size of the store.
         Raises RequestError for a compacted or future revision.
         """
-        if 0 < revision <= self._header.compact_revision:
+        if 0 < revision < self._header.compact_revision:
             raise errors.compacted()
         if revision > self.revision:
             raise errors.future_revision()

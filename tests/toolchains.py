@@ -1,0 +1,69 @@
+"""Programs in Go, Rust, Java and JavaScript that tests need, built from pinned versions into build/.
+
+A test is skipped where the toolchain is missing or the download fails. It fails if the build does.
+"""
+
+import fcntl
+import os
+import shutil
+import subprocess
+from collections.abc import Sequence
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from tests.conftest import ROOT
+
+BUILD = ROOT / "build" / "programs"
+
+MAX_BUILD_S = 3600
+
+
+def build(folder: Path, download: Sequence[str], make: Sequence[str] = ()) -> None:
+    """Run the two commands of a build in a folder. Tests that run in parallel wait for each other."""
+    if shutil.which(download[0]) is None:
+        pytest.skip(f"{download[0]} is not installed")
+    BUILD.mkdir(parents=True, exist_ok=True)
+    environment = os.environ | {"GOTOOLCHAIN": "local", "CARGO_TARGET_DIR": str(BUILD / "cargo")}
+    with (BUILD / f"{folder.name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for command in filter(None, (download, make)):
+            done = subprocess.run(
+                command, cwd=folder, env=environment, capture_output=True, text=True, timeout=MAX_BUILD_S, check=False
+            )
+            output = (done.stderr or done.stdout).strip()
+            if done.returncode and command is download:
+                pytest.skip(f"cannot download the dependencies of {folder.name}: {output[-500:]}")
+            assert done.returncode == 0, output
+
+
+@cache
+def go_program(folder: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
+    """Return the program of a package of the Go module in a folder."""
+    with_tests = ["-test"] if command[0] == "test" else []
+    build(folder, ["go", "list", "-deps", *with_tests, package], ["go", *command, "-o", str(BUILD / name), package])
+    return BUILD / name
+
+
+@cache
+def rust_program(folder: Path, name: str) -> Path:
+    build(folder, ["cargo", "fetch", "--locked", "--quiet"], ["cargo", "build", "--locked", "--quiet"])
+    return BUILD / "cargo" / "debug" / name
+
+
+@cache
+def java_command(folder: Path, main_class: str) -> tuple[str, ...]:
+    """Return the command that runs the Java files in a folder with the dependencies of its pom.xml."""
+    into = BUILD / folder.name
+    download = ["mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", f"-DoutputDirectory={into}"]
+    build(folder, download, ["javac", "-cp", f"{into}/*", "-d", str(into), *map(str, folder.glob("*.java"))])
+    return "java", "-cp", f"{into}:{into}/*", main_class
+
+
+def etcd() -> Path:
+    return go_program(ROOT / "tests" / "differential" / "etcd", "etcd", "go.etcd.io/etcd/server/v3")
+
+
+def etcdctl() -> Path:
+    return go_program(ROOT / "tests" / "differential" / "etcd", "etcdctl", "go.etcd.io/etcd/etcdctl/v3")
