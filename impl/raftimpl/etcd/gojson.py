@@ -241,10 +241,8 @@ def integer_within(value: object, name: str, least: int, greatest: int) -> int:
 
 def enum_number(enum: EnumDescriptor, value: object) -> int:
     """Return an enum's number from its name or number."""
-    package, _, name = enum.full_name.partition(".")
-    name = f"{package}.{name.replace('.', '_')}"
     if type(value) is not str:
-        return integer_within(value, name, -(2**31), 2**31 - 1)
+        return integer_within(value, "protoreflect.EnumNumber", -(2**31), 2**31 - 1)
     if value not in enum.values_by_name:
         quoted = json.JSONEncoder(ensure_ascii=False).encode
         raise NotAMessageError(f"unknown value {quoted(quoted(value))} for enum {enum.full_name}")
