@@ -1,6 +1,6 @@
-// Porcupine on the histories that benchmarks/histories.py measures: file, answer and median seconds, one a line.
+// Porcupine on the histories that benchmarks/histories.py measures: an answer for each file.
 //
-//	porcupine jepsen|porcupine RUNS FILE...
+//	porcupine FILE...    (*.log: a register; others: keys and values)
 package main
 
 import (
@@ -8,9 +8,8 @@ import (
 	"fmt"
 	"os"
 	"regexp"
-	"sort"
 	"strconv"
-	"time"
+	"strings"
 
 	"github.com/anishathalye/porcupine"
 )
@@ -174,23 +173,15 @@ func kv(path string) []porcupine.Event {
 }
 
 func main() {
-	model, read := registerModel, jepsen
-	if os.Args[1] == "porcupine" {
-		model, read = kvModel, kv
-	}
-	runs, err := strconv.Atoi(os.Args[2])
-	if err != nil {
-		panic(err)
-	}
-	for _, path := range os.Args[3:] {
-		var seconds []float64
-		var result porcupine.CheckResult
-		for run := 0; run < runs; run++ {
-			start := time.Now()
-			result = porcupine.CheckEventsTimeout(model, read(path), 120*time.Second)
-			seconds = append(seconds, time.Since(start).Seconds())
+	for _, path := range os.Args[1:] {
+		model, read := kvModel, kv
+		if strings.HasSuffix(path, ".log") {
+			model, read = registerModel, jepsen
 		}
-		sort.Float64s(seconds)
-		fmt.Println(path, result, seconds[len(seconds)/2])
+		if porcupine.CheckEvents(model, read(path)) {
+			fmt.Println("ACCEPT:", path)
+		} else {
+			fmt.Println("REJECT:", path)
+		}
 	}
 }

@@ -3,21 +3,15 @@
 import shlex
 import sys
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated
 
 import typer
 
 from raftcheck.cli import options as o
-from raftcheck.cli.exits import EXIT_CODES
-from raftcheck.cli.output import counter_on_stderr, progress_on_stderr, require_writable, write_document, write_file
+from raftcheck.cli.history import history as history
+from raftcheck.cli.history import report
+from raftcheck.cli.output import counter_on_stderr, require_writable, write_file
 from raftcheck.model import ModelError
-from raftcheck.oracle.history import UNKNOWN
-from raftcheck.oracle.history.formats import FORMATS as HISTORY_FORMATS
-from raftcheck.oracle.history.formats import MODELS, require_format
-from raftcheck.oracle.history.judge import MAX_CONFIGURATIONS, judge_history
-from raftcheck.oracle.history.picture import picture as picture_of
-from raftcheck.oracle.history.picture import require_picture
-from raftcheck.oracle.judgement import Judgement, document_of
 from raftcheck.oracle.lockstep.adapter import RESPONSE_TIMEOUT_S
 from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
 from raftcheck.oracle.lockstep.schedules import read_schedule
@@ -26,7 +20,7 @@ from raftcheck.oracle.trace.api import judge_trace
 from raftcheck.oracle.trace.judge import RULES
 from raftcheck.oracle.trace.network import NETWORKS
 from raftcheck.pages.page import html
-from raftcheck.pages.recordings import history_page, schedule_page
+from raftcheck.pages.recordings import schedule_page
 from raftcheck.raft.rules import variant_name, variant_options
 
 HELP = (
@@ -50,71 +44,6 @@ AllowOption = Annotated[
     list[str] | None, o.option("Accept differences from this rule, such as Timeout (repeatable).", "RULE", "--allow")
 ]
 StrictOption = Annotated[bool, typer.Option("--strict", help="Reject the first difference that --allow does not name.")]
-
-
-def history(
-    file: FileArgument,
-    format: Annotated[
-        str,
-        o.option(
-            "; ".join(f"{name}: {form.title}" for name, form in HISTORY_FORMATS.items()) + ".",
-            "|".join(HISTORY_FORMATS),
-        ),
-    ],
-    model: Annotated[
-        str | None, o.option("Behaviour of a correct store; by default, that of the format.", "|".join(MODELS))
-    ] = None,
-    initial: Annotated[
-        str | None,
-        o.option("Initial value of the store, or of each key, written like the values in the history.", "VALUE"),
-    ] = None,
-    max_configurations: Annotated[
-        int, o.option("Answer 'undecided' when the search has this many configurations in memory.")
-    ] = MAX_CONFIGURATIONS,
-    max_seconds: o.MaxSecondsOption = None,
-    max_memory: o.MaxMemoryOption = None,
-    picture: Annotated[
-        str | None, o.option("Draw the operations: FILE.svg, or FILE.html with the report.", "FILE")
-    ] = None,
-    json: o.JsonOption = None,
-) -> int:
-    """Check whether a history of a store's clients is linearizable.
-
-    Every operation must appear to take effect at one moment between its invocation and its completion. An operation of
-    unknown outcome may take effect at any time after its invocation, or never.
-
-    A rejection names the first impossible event and the operations whose outcomes contradict each other.
-
-    Exit codes: 0 linearizable, 1 not linearizable, 2 invalid arguments or history, 3 a limit was reached.
-    """
-    require_picture(picture)
-    require_writable(json, picture)
-    with progress_on_stderr(
-        file, lambda p: f"{p.states:,} configurations so far, event {p.depth:,} of {p.frontier:,}, {p.seconds:.0f} s"
-    ) as progress:
-        judgement = judge_history(
-            file,
-            format=format,
-            model=model,
-            initial=UNKNOWN if initial is None else value_of(initial, format),
-            max_configurations=max_configurations,
-            max_seconds=max_seconds,
-            max_memory=o.memory(max_memory),
-            progress=progress,
-        )
-    if picture:
-        is_svg = picture.lower().endswith(".svg")
-        write_file(Path(picture), picture_of(judgement) if is_svg else html(history_page(judgement)))
-    return report(judgement, json)
-
-
-def value_of(text: str, form: str) -> Any:
-    """Return the value of --initial. Raises ModelError if it is invalid in this format."""
-    require_format(form)
-    try:
-        return HISTORY_FORMATS[form].value(text)
-    except ValueError as error:
-        raise ModelError(f"invalid --initial {text!r}: expected a value as in the history: {error}") from error
 
 
 def trace(
@@ -141,7 +70,7 @@ def trace(
     Examples:
       raftproof judge trace cluster.jsonl
       raftproof judge trace etcd.ndjson --format etcd --network at-most-once
-      zcat huge.ndjson.gz | raftproof judge trace - --format etcd
+      raftproof judge trace huge.ndjson.gz --format etcd
     """
     require_writable(json)
     form = o.one_of("--format", format, TRACE_FORMATS)
@@ -229,11 +158,3 @@ def peer_command(peer: str | None, rules: str | None) -> str:
 
 def allowed_rules(names: list[str] | None) -> tuple[str, ...]:
     return tuple(o.one_of("--allow", name, RULES) for name in names or ())
-
-
-def report(judgement: Judgement, json: str | None) -> int:
-    """Print a judgement, or write it as JSON; return the exit code."""
-    write_document("judge", document_of(judgement), json)
-    if json != "-":
-        typer.echo(str(judgement))
-    return EXIT_CODES[judgement.answer]

@@ -48,10 +48,11 @@ def program(arguments: Sequence[str]) -> typer.Typer:
     app = typer.Typer(name="raftproof", add_completion=False, pretty_exceptions_enable=False, **group(HELP))
     app.callback()(options)
     for name in [name for name in COMMANDS if name in arguments[:1]] or COMMANDS:
-        module = import_module(f"raftcheck.cli.{name}")
+        only_history = list(arguments[:2]) == ["judge", "history"]  # it needs nothing of Raft
+        module = import_module(f"raftcheck.cli.{'history' if only_history else name}")
         if name in SUBCOMMANDS:
-            subcommands = typer.Typer(name=name, **group(module.HELP))
-            for subcommand in SUBCOMMANDS[name]:
+            subcommands = typer.Typer(name=name, **group("" if only_history else module.HELP))
+            for subcommand in ("history",) if only_history else SUBCOMMANDS[name]:
                 add(subcommands, getattr(module, subcommand))
             app.add_typer(subcommands)
         else:

@@ -102,7 +102,8 @@ class Judgement:
             for title, values in (("before", rejection.before), ("claimed", rejection.after)):
                 if values:
                     yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
-            yield f"  the {counted} before it " + ("break no promise" if self.differences else "are allowed")
+            if self.checked:
+                yield f"  the {counted} before it " + ("break no promise" if self.differences else "are allowed")
         elif self.why:
             yield f"  {counted} were checked before that"
         if self.differences:

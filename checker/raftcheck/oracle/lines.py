@@ -1,10 +1,13 @@
 """Files with one value on each line: errors name the line, and files need not fit into memory."""
 
+import gzip
 import sys
+import zlib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from itertools import chain
 from pathlib import Path
-from typing import IO
+from typing import IO, Any
 
 from raftcheck.oracle.judgement import UnreadableError
 
@@ -18,8 +21,19 @@ class Lines:
     def __init__(self, name: str, stream: IO[bytes]) -> None:
         self.name, self._stream = name, stream
         self.number = 0
+        self._lines = self._read()
+        self._peeked: list[str] = []
+
+    def peek(self) -> str:
+        """Return the next line that is not empty, and leave it to be read."""
+        self._peeked = [next(filter(str.strip, self), "")]
+        return self._peeked[0]
 
     def __iter__(self) -> Iterator[str]:
+        peeked, self._peeked = self._peeked, []
+        return chain(peeked, self._lines)
+
+    def _read(self) -> Iterator[str]:
         try:
             while line := self._stream.readline(MAX_LINE_BYTES + 1):
                 self.number += 1
@@ -28,6 +42,8 @@ class Lines:
                 yield line.decode("utf-8").rstrip("\r\n")
         except UnicodeDecodeError as error:
             raise self.error(f"invalid UTF-8: {error.reason} at byte {error.start + 1}") from error
+        except (gzip.BadGzipFile, zlib.error, EOFError) as error:
+            raise self.error(f"invalid gzip: {error}") from error
         except OSError as error:
             raise self.error(f"cannot be read: {error.strerror}") from error
 
@@ -38,13 +54,12 @@ class Lines:
 
 @contextmanager
 def open_lines(name: str) -> Iterator[Lines]:
-    """Open a file, or stdin for "-". Raises UnreadableError if that fails."""
-    if name == "-":
-        yield Lines("stdin", sys.stdin.buffer)
-        return
+    """Open a file, or stdin for "-", compressed with gzip or not. Raises UnreadableError if that fails."""
     with ExitStack() as files:
         try:
-            stream = files.enter_context(Path(name).open("rb"))
+            stream: Any = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb"))
+            if hasattr(stream, "peek") and stream.peek(2).startswith(b"\x1f\x8b"):
+                stream = files.enter_context(gzip.open(stream))
         except OSError as error:
             raise UnreadableError(name, 0, f"cannot be read: {error.strerror}") from error
-        yield Lines(name, stream)
+        yield Lines("stdin" if name == "-" else name, stream)

@@ -184,7 +184,10 @@ def history_page(judgement: HistoryJudgement) -> Page:
     marked = {*order, *scene.needed, scene.impossible}
     calls = [call for call in scene.calls if call.completed is not None or call.number in marked or not order]
     clients = sorted({call.process for call in calls}, key=natural_order)
-    title = {"accept": "is linearizable", "reject": "is not linearizable"}.get(judgement.answer, "is undecided")
+    level = judgement.consistency
+    words = ("is", "is not") if level.endswith("able") else ("keeps", "breaks")
+    title = {"accept": f"{words[0]} {level}", "reject": f"{words[1]} {level}"}.get(judgement.answer, "is undecided")
+    rule = judgement.anomaly.name if judgement.anomaly else "Linearizability"
     names = [f"p{client}" if isinstance(client, int) else process_text(client) for client in clients]
     page = Page(f"The history {title}", names, [Picture("process", 0, fields={})] * len(names), footer=str(judgement))
     events = {at: call for call in calls for at in (call.invoked, call.completed) if at is not None}
@@ -202,7 +205,7 @@ def history_page(judgement: HistoryJudgement) -> Page:
         step.badge = order.get(call.number) if at == call.invoked else None
         page.steps.append(step)
         if judgement.rejection and call.number == scene.impossible and at >= (call.completed or 0):
-            step.notes = [Note("Linearizability", "This is impossible", judgement.rejection.reason, [(step.lane, 0)])]
+            step.notes = [Note(rule, "This is impossible", judgement.rejection.reason, [(step.lane, 0)])]
             page.paragraphs.append(f"Step {len(page.steps)} is impossible: {judgement.rejection.reason}.")
     left_out = len(scene.calls) - len(calls)
     page.paragraphs.append(

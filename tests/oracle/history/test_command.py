@@ -8,7 +8,6 @@ import time
 from dataclasses import replace
 from itertools import count
 from pathlib import Path
-from random import Random
 from types import FrameType
 
 import pytest
@@ -61,14 +60,18 @@ def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFix
 @pytest.mark.parametrize(
     ("arguments", "words"),
     [
-        ([GOOD], "Missing option '--format'"),
+        ([GOOD, GOOD, "--picture", "x.svg"], "expected one FILE, not 2"),
+        ([GOOD, "--consistency", "serializable"], "for the model register: expected linearizable"),
         ([GOOD, "--format", "csv"], "unknown format 'csv'"),
-        ([GOOD, "--format", "jepsen", "--model", "queue"], "unknown model 'queue'"),
+        ([GOOD, "--format", "jepsen", "--model", "heap"], "unknown model 'heap'"),
         ([GOOD, "--format", "edn"], "line 1: expected a map for each event"),
         ([GOOD, "--format", "jepsen", "--picture", "x.png"], "should end with .svg or .html"),
         ([GOOD, "--format", "jepsen", "--max-configurations", "0"], "max_configurations must be at least 1, not 0"),
         ([GOOD, "--format", "jepsen", "--max-seconds", "-1"], "max_seconds must be at least 0"),
-        ([GOOD, "--format", "jepsen", "--model", "etcd"], "the etcd model does not support the operation 'write'"),
+        (
+            [GOOD, "--format", "jepsen", "--model", "etcd"],
+            "unreadable for model etcd: it does not support the operation 'write'",
+        ),
         ([GOOD + "x", "--format", "jepsen"], "cannot be read: No such file"),
     ],
 )
@@ -90,14 +93,9 @@ def test_stdin() -> None:
 
 
 def hard_history() -> list[ClientEvent]:
-    """Appends of unknown outcome, all of which a read shows, but for one that is there twice."""
-    events = [ClientEvent("invoke", number, "append", key="k", value=chr(97 + number)) for number in range(14)]
-    text = "".join(Random(1).sample("abcdefghijklmn", 14))
-    return [
-        *events,
-        ClientEvent("invoke", 99, "get", key="k"),
-        ClientEvent("ok", 99, "get", key="k", result=text[:-1] + text[0]),
-    ]
+    """Concurrent puts, and a read of a value that none of them has."""
+    events = [ClientEvent(kind, n, "put", key="k", value=n) for kind in ("invoke", "ok") for n in range(26)]
+    return [*events, ClientEvent("invoke", 99, "get", key="k"), ClientEvent("ok", 99, "get", key="k", result=-1)]
 
 
 def test_a_limit_makes_it_undecided() -> None:

@@ -23,7 +23,6 @@ TABLE: list[tuple[str, str, int, str]] = [
     ("jepsen", INVOKE + JEPSEN(0, "ok", "read", 2), 2, 'completes "read"'),
     ("jepsen", JEPSEN(0, "invoke", "cas", 2), 1, ":cas needs [old new]"),
     ("jepsen", JEPSEN(0, "invoke", "write", "[1 2]"), 1, ":write needs a number or nil"),
-    ("jepsen", JEPSEN(0, "invoke", "read", 1), 1, "must be nil"),
     ("jepsen", INVOKE + JEPSEN(0, "ok", "write", ":timed-out"), 2, "cannot be :timed-out"),
     ("porcupine", "{:process 1, :type :info, :f :get}\n", 1, "invalid event of a Porcupine"),
     ("porcupine", PORCUPINE(1, "invoke", "put", '"a"', "nil"), 1, "must be strings"),
@@ -44,8 +43,12 @@ TABLE: list[tuple[str, str, int, str]] = [
     ("edn", "{:process 0 :type :invoke :f :read :value " + "#a " * 5000, 1, "nested values"),
     ("edn", "{:process 0 :type :invoke :f :read :value " + "#_ [" * 5000, 1, "nested values"),
     ("edn", "{:process 0 :type :invoke :f :read :value " + "#_ " * 5000, 1, "ends within a value"),
-    ("edn", "{:process 0 :type :invoke :f :read :value #{7}}", 1, "must be nil"),
-    ("edn", "{:process 0 :type :invoke :f :txn :value nil}", 1, "register model does not support the operation 'txn'"),
+    (
+        "edn",
+        "{:process 0 :type :invoke :f :txn :value nil}",
+        1,
+        "unreadable for model register: it does not support the operation 'txn'",
+    ),
     (
         "edn",
         "{:process 0 :type :invoke :f :read :value [1 nil]}\n{:process 1 :type :invoke :f :write :value 3}",
@@ -60,7 +63,7 @@ TABLE: list[tuple[str, str, int, str]] = [
         "json",
         '{"type": "invoke", "process": 1, "f": "steal", "key": "a"}',
         1,
-        "the etcd model does not support the operation 'steal'",
+        "unreadable for model etcd: it does not support the operation 'steal'",
     ),
     ("json", '{"type": "invoke", "process": 1, "f": "get"}', 1, "get needs a string as its key"),
     ("json", '{"type": "invoke", "process": 1, "f": "cas", "key": "a", "value": 3}', 1, "cas needs"),
@@ -130,7 +133,7 @@ def test_unknown_names_are_refused(tmp_path: Path) -> None:
     path.write_text(INVOKE)
     with pytest.raises(ModelError, match="unknown format 'csv': expected one of jepsen"):
         judge_history(path, format="csv")
-    with pytest.raises(ModelError, match="unknown model 'queue': expected one of register"):
-        judge_history(path, format="jepsen", model="queue")
+    with pytest.raises(ModelError, match="unknown model 'heap': expected one of register"):
+        judge_history(path, format="jepsen", model="heap")
     with pytest.raises(UnreadableError, match="the history has no operations"):
         judge_history([], model="register")

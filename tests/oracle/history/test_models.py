@@ -108,7 +108,7 @@ def queue_events(*results: Any) -> list[ClientEvent]:
 def test_a_model_of_ones_own() -> None:
     assert judge_history(queue_events("a", "b", None), model=Queue()).is_accepted
     assert judge_history(queue_events("b", "a"), model=Queue()).answer == "reject"
-    with pytest.raises(ModelError, match="the queue model does not support the operation 'peek'"):
+    with pytest.raises(ModelError, match="unreadable for model queue: it does not support the operation 'peek'"):
         judge_history([ClientEvent("invoke", 1, "peek")], model=Queue())
 
 

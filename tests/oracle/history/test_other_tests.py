@@ -7,7 +7,7 @@ import pytest
 from raftcheck.oracle import UnreadableError, judge_history
 
 REFUSED = {
-    "bank": (":f :transfer, :value {:from 3, :to 0, :amount 1}", "", "operation 'transfer'; models that support it"),
+    "bank": (":f :transfer, :value {:from 3, :to 0, :amount 1}", "", "operation 'transfer'; these models .*: bank"),
     "bank, reads only": (":f :read", ":value {0 10, 1 10, 2 10}", "does not support the result '{0 10, 1 10, 2 10}'"),
     "bank as a list": (":f :read, :value nil", ":value [10 10]", r"does not support the result '\[10 10\]'"),
     "set": (":f :add, :value 0", ":value 0", "operation 'add'"),
@@ -26,7 +26,7 @@ REFUSED = {
     "long-fork of two": (":f :read, :value [[:r 0 nil] [:r 1 nil]]", "", "no model supports read"),
     "versioned register": (":f :read, :value [1 [nil nil]]", ":value [1 [3 4]]", r"no model supports read \[nil nil\]"),
     "causal": (":f :read-init", ":value 0", "operation 'read-init'"),
-    "keyvalue": (":f :get, :value nil", ":value 0", "models that support it: keyvalue, etcd"),
+    "keyvalue": (":f :get, :value nil", ":value 0", "know its operations: keyvalue"),
 }
 
 
@@ -51,7 +51,9 @@ def test_writes_beside_reads_of_sets(tmp_path: Path) -> None:
         {:process 0, :type :ok, :f :read, :value #{4}}""",
         encoding="utf-8",
     )
-    with pytest.raises(UnreadableError, match=r"line 4: the register model does not support the result '#\{4\}'"):
+    with pytest.raises(
+        UnreadableError, match=r"line 4: unreadable for model register: it does not support the result '#\{4\}'"
+    ):
         judge_history(file, format="edn")
 
 

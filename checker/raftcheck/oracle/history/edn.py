@@ -8,6 +8,7 @@ import json
 import re
 from collections.abc import Hashable, Iterator
 from fractions import Fraction
+from functools import lru_cache
 from io import BytesIO
 from typing import Any
 
@@ -16,16 +17,16 @@ from raftcheck.oracle.judgement import UnreadableError
 from raftcheck.oracle.lines import Lines
 
 TOKEN = re.compile(
-    r"""(?P<space>[\s,]+|;.*)
+    r"""[\s,]*+(?:(?P<atom>[^\s,;"\[\](){}\\#@^`~][^\s,;"\[\](){}\\@^`~]*)
+      | (?P<space>;.*|$)
       | (?P<open>\#\{|[\[({])
       | (?P<close>[\])}])
       | (?P<discard>\#_)
-      | (?P<string>"(?:[^"\\]|\\.)*")
+      | (?P<string>"(?:[^"\\]++|\\.)*+")
       | (?P<unclosed>"(?:[^"\\]|\\.)*\\?$)
       | (?P<symbolic>\#\#(?:NaN|Inf|-Inf)(?![^\s,;"\[\](){}]))
-      | (?P<tag>\#[A-Za-z][^\s,;"\[\](){}]*)
-      | (?P<character>\\(?:[a-z]+|u[0-9a-fA-F]{4}|\S))
-      | (?P<atom>[^\s,;"\[\](){}\\#@^`~][^\s,;"\[\](){}\\@^`~]*)""",
+      | (?P<tag>\#[A-Za-z:][^\s,;"\[\](){}]*)
+      | (?P<character>\\(?:[a-z]+|u[0-9a-fA-F]{4}|\S)))""",
     re.VERBOSE,
 )
 
@@ -37,6 +38,8 @@ CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 MAX_DEPTH = 64
 
 Token = tuple[str, str]
+
+keyword = lru_cache(maxsize=1024)(Name)
 
 
 class EdnReader:
@@ -73,17 +76,17 @@ class EdnReader:
             while position < len(line):
                 read = TOKEN.match(line, position)
                 if not read:
-                    raise self._lines.error(f"invalid EDN: {line[position : position + 20]!r}")
+                    raise self._lines.error(f"invalid EDN: {line[position:].lstrip()[:20]!r}")
                 kind = str(read.lastgroup)
                 if kind == "unclosed":
                     following = next(lines, None)
                     if following is None:
                         raise self._lines.error("a string is not closed")
-                    line, position = line[read.start() :] + "\n" + following, 0
+                    line, position = line[read.start(kind) :] + "\n" + following, 0
                     continue
                 position = read.end()
                 if kind != "space":
-                    yield kind, read[0]
+                    yield kind, read[kind]
 
     def _next(self, depth: int) -> Token | None:
         """Return the next token after the values that #_ discards."""
@@ -112,6 +115,8 @@ class EdnReader:
             case "tag":
                 value = self._value(self._next(depth), depth + 1)
                 return value if isinstance(value, dict) else (Name(text), value)
+            case "string" if "\\" not in text:
+                return text[1:-1]
             case "string":
                 try:
                     return str(json.loads(text, strict=False)).encode().decode()  # an error for lone surrogates
@@ -137,6 +142,8 @@ class EdnReader:
         return dict(zip(keys, items[1::2], strict=True))
 
     def _atom(self, text: str) -> Any:
+        if text[0] == ":" and text != ":":
+            return keyword(text)
         if text in CONSTANTS:
             return CONSTANTS[text]
         if INTEGER.fullmatch(text):
@@ -145,7 +152,7 @@ class EdnReader:
             return float(text.rstrip("M"))
         if RATIO.fullmatch(text):
             return Fraction(text)
-        if text[0].isdigit() or text == ":":
+        if (text[0].isdigit() and not text.startswith("0x")) or text == ":":
             raise self._lines.error(f"invalid EDN: {text[:20]!r}")
         return Name(text)
 

@@ -1,12 +1,12 @@
 """Histories: the requests of clients and their responses, in order."""
 
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterable, Iterator
-from dataclasses import dataclass, field, replace
+from collections.abc import Hashable, Iterable, Iterator
+from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, Literal
 
-from raftcheck.oracle.history.values import same, text_of
+from raftcheck.oracle.history.values import same, short_text, text_of
 from raftcheck.oracle.judgement import UnreadableError
 
 EventType = Literal["invoke", "ok", "fail", "info"]
@@ -23,7 +23,7 @@ class Unknown(Enum):
 
 UNKNOWN = Unknown.UNKNOWN
 
-SILENT = frozenset({"write", "put", "append", "delete"})
+SILENT = frozenset({"write", "put", "append", "delete", "add", "acquire", "release", "enqueue", "transfer"})
 """Functions that may have no result."""
 
 
@@ -39,7 +39,7 @@ class Operation:
         return " ".join([self.function, *(text_of(part) for part in (self.key, self.value) if part is not None)])
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True)
 class ClientEvent:
     """One line of a history: a process invokes an operation or completes it.
 
@@ -59,7 +59,7 @@ class ClientEvent:
     is_stale: bool = False
 
 
-@dataclass(frozen=True)
+@dataclass(slots=True, unsafe_hash=True)
 class ClientCall:
     """An operation from its invocation to its completion. `completed` is None without a known result.
 
@@ -81,8 +81,10 @@ class ClientCall:
     @property
     def summary(self) -> str:
         """The request and its result as text."""
+        if self.operation.function == "txn" and isinstance(self.result, tuple):
+            return f"txn {short_text(self.result)}"  # the result repeats the request
         is_silent = self.result is None and self.operation.function in SILENT
-        return str(self.operation) if is_silent else f"{self.operation} -> {text_of(self.result)}"
+        return str(self.operation) if is_silent else f"{self.operation} -> {short_text(self.result)}"
 
 
 def process_text(process: Hashable) -> str:
@@ -125,18 +127,14 @@ class ClientHistory:
         )
 
 
-def paired(
-    history: ClientHistory, events: Iterable[ClientEvent], require: Callable[[str], None] = lambda function: None
-) -> ClientHistory:
+def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHistory:
     """Pair every completion with its invocation, and add them to a history. Open operations have an unknown outcome.
 
-    `require` raises ValueError for an unknown function. Raises UnreadableError, with the line, for an event that does
-    not match the earlier ones, and for a history without events.
+    Raises UnreadableError, with the line, for an event that does not match the earlier ones, and for no events.
     """
     pending: dict[Hashable, tuple[int, ClientEvent]] = {}
     for event in events:
         try:
-            require(event.function)
             if event.type != "invoke":
                 history.add(*invocation_of(event, pending), history.events, event)
             elif event.process in pending:
@@ -156,21 +154,22 @@ def paired(
     for invoked, event in pending.values():
         history.add(invoked, event, history.events, None)
     history.calls.sort(key=lambda call: call.invoked)
-    history.calls = [replace(call, number=number) for number, call in enumerate(history.calls)]
+    for number, call in enumerate(history.calls):
+        call.number = number
     return history
 
 
 def invocation_of(event: ClientEvent, pending: dict[Hashable, tuple[int, ClientEvent]]) -> tuple[int, ClientEvent]:
     """Remove and return the invocation that an event completes. Raises ValueError if it does not match."""
-    process = process_text(event.process)
     if event.process not in pending:
-        raise ValueError(f"{event.type} {event.function}: process {process} has no open operation")
+        raise ValueError(f"{event.type} {event.function}: process {process_text(event.process)} has no open operation")
     invoked, invocation = pending.pop(event.process)
     for name in ("function", "key", "value"):
         ours, theirs = getattr(invocation, name), getattr(event, name)
-        if theirs is not None and theirs != "" and not same(ours, theirs):
+        if theirs is not None and theirs is not ours and theirs != "" and not same(ours, theirs):
             raise ValueError(
-                f"process {process} completes {text_of(theirs)}, but invoked {text_of(ours)} in line {invocation.line}"
+                f"process {process_text(event.process)} completes {text_of(theirs)}, but invoked {text_of(ours)} "
+                f"in line {invocation.line}"
             )
     return invoked, invocation
 
@@ -183,4 +182,6 @@ def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
 
 
 def forgotten(call: ClientCall) -> ClientCall:
-    return replace(call, result=UNKNOWN, completed=None)
+    return ClientCall(
+        call.number, call.process, call.operation, UNKNOWN, call.invoked, None, call.line, call.completion_line
+    )

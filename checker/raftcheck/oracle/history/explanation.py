@@ -20,6 +20,10 @@ class SearchBudget:
     def __init__(self, steps: ModelSteps, watch: Watch, left: int) -> None:
         self._steps, self._watch, self._left = steps, watch, left
 
+    @property
+    def is_used_up(self) -> bool:
+        return self._left <= 0
+
     def search(self, calls: Sequence[ClientCall], most: int | None = None) -> SearchResult:
         self._left -= len(calls)
         limit = max(0, self._left if most is None else min(self._left, most))
@@ -87,6 +91,8 @@ def explain(impossible: Explanation, budget: SearchBudget) -> Explanation:
     while size:
         is_minimal = impossible.is_first
         for some in [needed[start : start + size] for start in range(0, len(needed), size)]:
+            if budget.is_used_up:
+                return replace(impossible, needed=tuple(needed))
             without = {call.number for call in some} - {impossible.call.number}
             kept = [call for call in needed if call.number not in without]
             numbers = {call.number for call in kept}
@@ -136,9 +142,9 @@ def initial_values(calls: Sequence[ClientCall], model: Model) -> Iterator[Hashab
     Those were invoked before any other completed. A failed compare-and-set does not show the value.
     """
     ends = [call.completed for call in calls if call.completed is not None and call.result is not False]
-    known = {distinct(UNKNOWN)}
+    known, first_end = {distinct(UNKNOWN), distinct(getattr(model, "first", UNKNOWN))}, min(ends, default=0)
     for call in calls:
         value = model.seen(call.operation, call.result)
-        if call.invoked < min(ends, default=0) and distinct(value) not in known:
+        if call.invoked < first_end and distinct(value) not in known:
             known.add(distinct(value))
             yield value

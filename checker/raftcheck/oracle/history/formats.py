@@ -1,15 +1,17 @@
 """The formats of histories, and the models that judge them."""
 
+import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
 from raftcheck.model import ModelError
+from raftcheck.oracle.history import jepsen, workloads
 from raftcheck.oracle.history.edn import edn_value
 from raftcheck.oracle.history.etcd import Etcd
 from raftcheck.oracle.history.events import ClientEvent, ClientHistory
-from raftcheck.oracle.history.jepsen import read_edn_history, read_key_value_log, read_register_log
 from raftcheck.oracle.history.json_history import json_text, json_value, read_json_history
 from raftcheck.oracle.history.models import KeyValue, Model, Register
+from raftcheck.oracle.history.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftcheck.oracle.history.values import text_of
 from raftcheck.oracle.lines import Lines
 
@@ -29,9 +31,11 @@ class HistoryFormat:
 
 
 FORMATS: dict[str, HistoryFormat] = {
-    "jepsen": HistoryFormat("register log printed by Jepsen", read_register_log, "register"),
-    "porcupine": HistoryFormat("key-value log of Porcupine's test data", read_key_value_log, "keyvalue"),
-    "edn": HistoryFormat("history of Jepsen or Knossos", read_edn_history, "register"),
+    "jepsen": HistoryFormat("register log printed by Jepsen", jepsen.read_register_log, "register"),
+    "porcupine": HistoryFormat("key-value log of Porcupine's test data", jepsen.read_key_value_log, "keyvalue"),
+    "edn": HistoryFormat("history.edn of Jepsen, Maelstrom or Knossos", jepsen.read_edn_history, "register"),
+    "text": HistoryFormat("history.txt or jepsen.log", jepsen.read_text_history, "register"),
+    "jepsen-json": HistoryFormat("Jepsen's events in JSON", jepsen.read_jepsen_json, "register", json_value, json_text),
     "json": HistoryFormat("lines of JSON, see docs/histories.md", read_json_history, "etcd", json_value, json_text),
 }
 
@@ -39,18 +43,39 @@ MODELS: dict[str, Callable[[str], Model]] = {
     "register": lambda form: Register(),
     "keyvalue": lambda form: KeyValue("" if form == "porcupine" else None),
     "etcd": lambda form: Etcd(),
+    "multi-register": lambda form: MultiRegister(),
+    "mutex": lambda form: workloads.Mutex(),
+    "counter": lambda form: workloads.Counter(0),
+    "queue": lambda form: workloads.Queue(()),
+    "set": lambda form: workloads.GrowingSet(frozenset()),
+    "bank": lambda form: workloads.Bank(None),
+    "overdraft-bank": lambda form: workloads.OverdraftBank(None),
+    "list-append": lambda form: ListAppend(),
+    "rw-register": lambda form: ReadWriteRegister(),
 }
 """The models by name; a model may depend on the format. To add a model, write a `Model` and add a row here."""
 
+ALIASES = {
+    "cas-register": "register", "lin-kv": "register", "fifo-queue": "queue", "set-full": "set", "g-set": "set",
+    "txn-list-append": "list-append", "txn-rw-register": "rw-register",
+}  # fmt: skip
+"""Other names of the models in Jepsen, Knossos and Maelstrom."""
 
-def require_format(form: str | None) -> None:
-    if form not in FORMATS:
+
+def require_names(form: str | None, model: object) -> None:
+    if form is not None and form not in FORMATS:
         raise ModelError(f"unknown format {form!r}: expected one of {', '.join(FORMATS)}")
+    if isinstance(model, str) and ALIASES.get(model, model) not in MODELS:
+        raise ModelError(f"unknown model {model!r}: expected one of {', '.join(MODELS)}")
 
 
-def require_known(model: Model, function: str) -> None:
-    """Raise ValueError, with the models that support it, for a function that a model does not support."""
-    if function not in model.functions:
-        others = [name for name, create in MODELS.items() if function in create("").functions]
-        advice = f"models that support it: {', '.join(others) or 'none'}"
-        raise ValueError(f"the {model.name} model does not support the operation {function!r}; {advice}")
+def format_of(lines: Lines) -> str:
+    """Return the format that the first line shows."""
+    line = lines.peek().strip()
+    if jepsen.REGISTER_LINE.fullmatch(line):
+        return "jepsen"
+    if jepsen.PORCUPINE_LINE.fullmatch(line):
+        return "porcupine"
+    if re.match(r'\[?\s*\{\s*"', line) or (line == "[" and ".json" in lines.name):
+        return "jepsen-json" if line[0] == "[" or '"index"' in line else "json"
+    return "edn" if line[:1] in "[({#;" else "text"

@@ -13,18 +13,18 @@ The key-value logs in Porcupine's test data, with get, put and append; an unwrit
 Histories in EDN: one vector of maps, or just the maps, with :process, :type, :f, :value, and maybe :key and :time. The
 values of independent keys are pairs [key value] (jepsen.independent). `:fail` only means that the operation had no
 effect, not that a compare-and-set found another value. Events whose process is not a number, such as the nemesis, are
-not from clients.
+not from clients. The same events may be written as JSON, or as the lines of history.txt and jepsen.log.
 """
 
+import json
 import re
-from collections.abc import Iterator
-from dataclasses import replace
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Any, get_args
 
-from raftcheck.oracle.history.edn import EdnReader
-from raftcheck.oracle.history.events import ClientEvent, ClientHistory, EventType
-from raftcheck.oracle.history.values import COLLECTIONS, Name, text_of, to_hashable
+from raftcheck.oracle.history.edn import EdnReader, edn_value
+from raftcheck.oracle.history.events import SILENT, ClientEvent, ClientHistory, EventType
+from raftcheck.oracle.history.values import name_of, short_text, text_of, to_hashable
 from raftcheck.oracle.lines import Lines
 
 REGISTER_LINE = re.compile(
@@ -35,7 +35,12 @@ PAIR = re.compile(r"\[(-?\d{1,18}) (-?\d{1,18})\]")
 TIMED_OUT = ":timed-out"
 WITHOUT_OUTCOME = {("info", "write"), ("info", "cas"), ("info", "read"), ("fail", "read")}
 
-READS = frozenset({"read", "get"})
+TEXT_LINE = re.compile(r"(?:.*? jepsen\.[\w.-]+:? (?:- )?)?((?:\d+|:nemesis)\s+:(?:invoke|ok|fail|info)\s.*)")
+PORCUPINE_LINE = re.compile(
+    r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
+)
+
+READS = frozenset({"read", "get", "dequeue", "drain"})
 """Functions whose completion has its result in :value."""
 
 
@@ -67,8 +72,6 @@ def register_event(lines: Lines, process: int, kind: EventType, function: str, t
         raise lines.error(f":{function} needs a number or nil, not {shortened(text)}")
     elif text != "nil":
         value = int(text)
-    if (kind, function) == ("invoke", "read") and value is not None:
-        raise lines.error(f"the value of an invoked :read must be nil, not {text}")
     if (kind, function) == ("fail", "cas"):
         return ClientEvent("ok", process, function, value=value, result=False, line=lines.number)
     return with_result(lines, ClientEvent(kind, process, function, value=value, line=lines.number))
@@ -80,7 +83,53 @@ def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
     Raises UnreadableError, with the line, for an invalid event.
     """
     reader = EdnReader(lines)
-    events = filter(None, (edn_event(lines, history, reader.line, item) for item in reader.items()))
+    return events_of(lines, history, ((reader.line, item) for item in reader.items()))
+
+
+def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
+
+    def items() -> Iterator[tuple[int, Any]]:
+        text, decoder, gap = "\n".join(lines).rstrip(), json.JSONDecoder(), re.compile(r"[^\s,]")
+        line, start = skipped + 1, 0
+        end = text.index("[") + 1 if text.lstrip().startswith("[") and text.endswith("]") else 0
+        text = text[:-1] if end else text
+        while found := gap.search(text, end):
+            line, start = line + text.count("\n", start, found.start()), found.start()
+            try:
+                item, end = decoder.raw_decode(text, start)
+                to_hashable(item)
+            except (ValueError, RecursionError) as error:
+                raise lines.error(f"invalid JSON: {error}", line) from error
+            yield line, item
+
+    skipped = max(0, lines.number - 1)
+    return events_of(lines, history, items())
+
+
+def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of history.txt or jepsen.log: process, type, function, value and maybe an error."""
+
+    def items() -> Iterator[tuple[int, Any]]:
+        for line in filter(str.strip, lines):
+            found = TEXT_LINE.fullmatch(line)
+            if not found and re.search(r"\t:(invoke|ok|fail|info)\t", line):
+                raise lines.error(f"expected a process, a type, a function and a value, not {shortened(line)}")
+            if not found or found[1].startswith(":"):
+                history.notes["lines that are no events of clients"] += 1
+                continue
+            try:
+                columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
+            except ValueError as error:
+                raise lines.error(str(error)) from error
+            yield lines.number, dict(zip(("process", "type", "f", "value"), columns, strict=False))
+
+    return events_of(lines, history, items())
+
+
+def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, Any]]) -> Iterator[ClientEvent]:
+    """Yield the events in Jepsen's maps, which are given with their lines."""
+    events = filter(None, (edn_event(lines, history, line, item) for line, item in items))
     first: list[ClientEvent] = []
     has_keys = None
     while has_keys is None and (event := next(events, None)) is not None:
@@ -90,15 +139,23 @@ def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
         if has_keys and (event.value is not None or event.type == "invoke"):
             pair: Any = event.value
             if not is_pair(pair):
-                problem = f"expected a value [key value] as in earlier operations, not {text_of(pair)}"
+                problem = f"expected a value [key value] as in earlier operations, not {short_text(pair, 60)}"
                 raise lines.error(problem, event.line)
-            event = replace(event, key=pair[0], value=pair[1])
+            event.key, event.value = pair
         yield with_result(lines, event)
 
 
 def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a log of Porcupine: EDN whose keys and values are strings."""
-    for event in read_edn_history(lines, history):
+
+    def events() -> Iterator[ClientEvent]:
+        while found := PORCUPINE_LINE.fullmatch(lines.peek()):  # ten times as fast as the reader of EDN
+            next(iter(lines))
+            process, kind, function, key, value = found.groups()
+            yield with_result(lines, ClientEvent(kind, int(process), function, key, value, line=lines.number))  # type: ignore[arg-type]
+        yield from read_edn_history(lines, history)
+
+    for event in events():
         shown = event.result if event.function == "get" else event.value
         is_request = (event.type, event.function) == ("invoke", "get")
         if not isinstance(event.key, str) or not (is_request or isinstance(shown, str)):
@@ -112,6 +169,9 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
     if not isinstance(item, dict):
         raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
     fields = {name_of(key): to_hashable(value) for key, value in item.items()}
+    value = fields.get("value")
+    if fields.get("f") is None and isinstance(value, tuple) and all(isinstance(each, tuple) for each in value):
+        fields["f"] = "txn"
     missing = [name for name in ("process", "type", "f") if name not in fields]
     if missing:
         raise lines.error(f"an event needs :process, :type and :f, but this one has no :{', :'.join(missing)}", line)
@@ -124,14 +184,9 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
         return None
     if function is None:
         raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)
-    return ClientEvent(kind, process, function, fields.get("key"), fields.get("value"), line=line)  # type: ignore[arg-type]
-
-
-def name_of(value: Any) -> str | None:
-    """Return the name in a keyword or string; None for other values."""
-    if isinstance(value, Name):
-        return value.text.removeprefix(":")
-    return value if isinstance(value, str) else None
+    if function == "cas" and isinstance(value, tuple) and len(value) == 3:
+        value = value[0], value[1:]
+    return ClientEvent(kind, process, function, fields.get("key"), value, line=line)  # type: ignore[arg-type]
 
 
 def is_pair(value: Any) -> bool:
@@ -140,22 +195,30 @@ def is_pair(value: Any) -> bool:
 
 def shows_keys(event: ClientEvent) -> bool | None:
     """Return whether the values of a history are pairs [key value]; None if this event does not show it."""
+    value: Any = event.value
     if event.type != "invoke" or event.key is not None:
         return None
-    if event.function in READS:
-        return is_pair(event.value)
-    if event.function == "cas":
-        return is_pair(event.value) and is_pair(event.value[1])  # type: ignore[index]
-    return None
+    if event.function in (*READS, "acquire", "release"):
+        return is_pair(value)
+    if event.function == "txn":
+        return is_pair(value) and not isinstance(value[0], tuple)
+    return is_pair(value) and is_pair(value[1]) if event.function == "cas" else None
 
 
 def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
     """Return an event after moving the result out of its value."""
-    if event.function in READS:
-        if event.type == "invoke" and isinstance(event.value, COLLECTIONS):  # Knossos copies simple results here
+    if event.function in READS or (event.type == "ok" and event.function not in SILENT and event.function != "cas"):
+        # Knossos copies results into invocations. Lists with gaps are requests of other tests.
+        if event.type == "invoke" and isinstance(event.value, tuple) and has_nil(event.value):
             asked = f"{event.function} {text_of(event.value)}"
             raise lines.error(f"no model supports {asked}: the value of a {event.function} must be nil", event.line)
-        return replace(event, value=None, result=event.value if event.type == "ok" else None)
-    if event.type == "ok" and event.function == "cas":
-        return replace(event, result=True)
-    return replace(event, value=None) if event.type in ("fail", "info") else event
+        event.value, event.result = None, event.value if event.type == "ok" else None
+    elif event.type == "ok" and event.function == "cas":
+        event.result = True
+    elif event.type in ("fail", "info"):
+        event.value = None
+    return event
+
+
+def has_nil(value: Any) -> bool:
+    return value is None or (isinstance(value, tuple) and any(map(has_nil, value)))

@@ -1,16 +1,24 @@
-"""`judge_history`: judge whether a history is linearizable."""
+"""`judge_history`: judge whether a history is linearizable, or has another consistency."""
 
+import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial
 from pathlib import Path
 from typing import Any
 
-from raftcheck.explore.limits import Limits, Watch
+from raftcheck.explore.limits import LimitError, Limits, Watch
 from raftcheck.explore.result import Progress
 from raftcheck.model import ModelError
-from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, paired, process_text
+from raftcheck.oracle.history.events import (
+    SILENT,
+    UNKNOWN,
+    ClientCall,
+    ClientEvent,
+    ClientHistory,
+    paired,
+    process_text,
+)
 from raftcheck.oracle.history.explanation import (
     Explanation,
     SearchBudget,
@@ -18,19 +26,19 @@ from raftcheck.oracle.history.explanation import (
     first_impossible,
     initial_value_advice,
 )
-from raftcheck.oracle.history.formats import FORMATS, MODELS, require_format, require_known
+from raftcheck.oracle.history.formats import ALIASES, FORMATS, MODELS, format_of, require_names
 from raftcheck.oracle.history.jepsen import shortened
-from raftcheck.oracle.history.models import Model, SingleValueModel
+from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
 from raftcheck.oracle.history.search import HistoryPart, ModelSteps, SearchResult, parts_of, search_all
-from raftcheck.oracle.history.values import COLLECTIONS, text_of, to_hashable
+from raftcheck.oracle.history.values import COLLECTIONS, short_text, text_of, to_hashable
 from raftcheck.oracle.judgement import Judgement, Rejection, UnreadableError
 from raftcheck.oracle.lines import open_lines
 
 MAX_CONFIGURATIONS = 2_000_000
-"""Limit for a search. The hardest history of Porcupine's test data needs 220,485; most need thousands."""
+"""Limit for a search. Most histories need thousands."""
 
-MAX_EXPLANATION_STEPS = 1_000_000
-"""Limit in configurations and operations for explaining a rejection. Porcupine's data needs up to 531,160."""
+MAX_EXPLANATION_STEPS = 500_000
+"""Limit in configurations and operations for explaining a rejection."""
 
 MAX_STATES, MAX_OPERATIONS = 5, 20
 """Maximum number of states (or keys), and of operations, in each list of a report."""
@@ -50,8 +58,14 @@ class HistoryJudgement(Judgement):
 
     model: Model = field(repr=False, compare=False)
     history: ClientHistory = field(repr=False, compare=False)
-    parts: tuple[JudgedPart, ...] = field(repr=False, compare=False)
-    explanation: Explanation | None = field(repr=False, compare=False)
+    consistency: str = LINEARIZABLE
+    parts: tuple[JudgedPart, ...] = field(default=(), repr=False, compare=False)
+    explanation: Explanation | None = field(default=None, repr=False, compare=False)
+    anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
+
+
+class ValueText(str):
+    """An initial value that is written in the format of its history."""
 
 
 def judge_history(
@@ -59,136 +73,173 @@ def judge_history(
     *,
     format: str | None = None,
     model: str | Model | None = None,
+    consistency: str | None = None,
     initial: Any = UNKNOWN,
+    shrink: bool = True,
     max_configurations: int | None = MAX_CONFIGURATIONS,
     max_seconds: float | None = None,
     max_memory: int | None = None,
     progress: Callable[[Progress], None] | None = None,
 ) -> HistoryJudgement:
-    """Judge whether a history is linearizable (Herlihy & Wing 1990).
+    """Judge whether a history is linearizable (Herlihy & Wing 1990), or has another of its model's `consistencies`.
 
-    `source` is a file in one of the `FORMATS` ("-" is stdin), or the events themselves. `model` is the name of one in
-    `MODELS`, or a `Model` of your own; by default that of the format. `initial` is the initial value of the store, or
-    of each key, in the form of the model. The answer is undecided if the search exceeds `max_configurations` or
-    `max_seconds`, or the whole process `max_memory` bytes.
+    `source` is a file in one of the `FORMATS` ("-" is stdin), the folder of a test of Jepsen, or the events themselves.
+    `model` is the name of one in `MODELS`, or a `Model` of your own; by default that of the format. `initial` is the
+    initial value of the store, or of each key. With `shrink`, a rejection has a minimal set of contradicting outcomes.
+    The answer is undecided if the search exceeds `max_configurations` or `max_seconds`, or the whole process
+    `max_memory` bytes.
 
-    Raises UnreadableError for an invalid history, ModelError for an unknown format or model.
+    Raises UnreadableError for an invalid history, ModelError for an unknown format, model or consistency.
     """
     start = time.monotonic()
-    if isinstance(source, str | Path):
-        require_format(format)
-    if not isinstance(model, Model):
-        name = model or (FORMATS[format].model if format in FORMATS else None)
-        if name not in MODELS:
-            raise ModelError(f"unknown model {name!r}: expected one of {', '.join(MODELS)}")
-        model = MODELS[name](format or "")
+    require_names(format, model)
     limits = Limits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise ModelError(f"max_configurations must be at least 1, not {max_configurations}")
+    history, form = read(source, format, initial)
+    if not isinstance(model, Model):
+        name = model or FORMATS[form].model
+        model = MODELS[ALIASES.get(name, name)](form)
+    model = fitted(model, history, line_of_initial=1 if initial is UNKNOWN else 0)
+    if (consistency := consistency or model.consistencies[0]) not in model.consistencies:
+        expected = ", ".join(model.consistencies)
+        raise ModelError(f"invalid consistency {consistency!r} for the model {model.name}: expected {expected}")
+    aim = {LINEARIZABLE: "linearizability", INVARIANTS: "its invariants only"}.get(consistency, consistency)
+    judgement = HistoryJudgement(
+        subject=history.name,
+        checked=len(history.calls),
+        unit="operations",
+        against=f"the {model.name} model, for {aim}",
+        assumptions=(*ASSUMPTIONS, *model.assumptions()),
+        why="" if history.calls else "the history has no operation that can be judged",
+        model=model,
+        history=history,
+        consistency=consistency,
+    )
+    parts, watch = parts_of(model, history.calls), Watch(limits, progress)
+    judgement = with_anomaly(judgement, parts, watch, max_configurations)
+    if judgement.is_accepted and model.needs_search and consistency == LINEARIZABLE:
+        judgement = with_search(judgement, parts, watch, max_configurations, FORMATS[form].text, shrink)
+    return replace(judgement, details=dict(details(judgement)), seconds=time.monotonic() - start)
+
+
+def read(source: str | Path | Iterable[ClientEvent], form: str | None, initial: Any) -> tuple[ClientHistory, str]:
+    """Return a history and its format."""
     if isinstance(source, str | Path):
-        with open_lines(str(source)) as lines:
-            history = ClientHistory(lines.name)
-            paired(history, FORMATS[format or ""].read(lines, history), partial(require_known, model))
+        with open_lines(str(Path(source, "history.edn") if os.path.isdir(source) else source)) as lines:
+            history, form = ClientHistory(lines.name), form or format_of(lines)
+            paired(history, FORMATS[form].read(lines, history))
     else:
         events = (replace(e, value=to_hashable(e.value), result=to_hashable(e.result)) for e in source)
-        history = paired(ClientHistory("events"), events, partial(require_known, model))
+        history, form = paired(ClientHistory("events"), events), form or "edn"
     if initial is not UNKNOWN:
-        history.initial = to_hashable(initial)
-    model = fitted(model, history, line_of_initial=1 if initial is UNKNOWN else 0)
-    parts = parts_of(model, history.calls)
-    watch, steps = Watch(limits, progress), ModelSteps(model)
-    results = search_all([part.calls for part in parts], steps, watch, max_configurations)
-    judged = tuple(zip(parts, results, strict=True))
-    budget = SearchBudget(steps, watch, MAX_EXPLANATION_STEPS)
-    impossible = [first_impossible(part, found, budget) for part, found in judged if found.linearizable is False]
-    explanation, advice = None, ""
-    if impossible:
-        explanation = explain(min(impossible, key=lambda event: event.position), budget)
-        text = FORMATS[format].text if format else repr
-        advice = initial_value_advice(explanation.part, parts, model, text, watch, max_configurations)
-    return judgement_of(history, model, judged, explanation, advice, time.monotonic() - start)
+        try:
+            history.initial = FORMATS[form].value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
+        except ValueError as error:
+            raise ModelError(f"invalid --initial {initial!r}: expected a value as in the history: {error}") from error
+    return history, form
 
 
 def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
-    """Return the model for a history. Raises UnreadableError, with the line, for an unsupported operation.
+    """Return the model for a history. Raises UnreadableError, with the line, for an unsupported operation."""
+    for line, problem in unsupported(model, history):
+        others = [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
+        advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
+        raise UnreadableError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
+    try:
+        return model.fitted(history)
+    except UnreadableError:
+        raise
+    except ValueError as error:
+        raise UnreadableError(history.name, line_of_initial, f"invalid initial value: {error}") from error
 
-    If a list, set or map was read, such a value must have been written: Jepsen's tests of banks, sets, counters and
-    queues have other reads, and must not be judged as registers.
+
+def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
+    """Yield the line and the problem of the first operation that a model does not support.
+
+    If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
     """
+    written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
     for call in (*history.calls, *history.failed, *history.stale):
+        if call.operation.function not in model.functions:
+            yield call.line, f"it does not support the operation {call.operation.function!r}"
         try:
             model.check(call.operation, call.result)
         except ValueError as error:
-            raise UnreadableError(history.name, call.completion_line or call.line, str(error)) from error
-    try:
-        model = model.fitted(history)
-    except ValueError as error:
-        raise UnreadableError(history.name, line_of_initial, f"invalid initial value: {error}") from error
-    written = {type(model.first)} if isinstance(model, SingleValueModel) else set()
-    for call in (*history.calls, *history.failed):
+            yield call.completion_line or call.line, str(error)
         value: Any = call.operation.value
-        written.update(map(type, value if call.operation.function == "cas" else (value,)))
+        is_pair = call.operation.function == "cas" and isinstance(value, tuple)
+        written.update(map(type, value if is_pair else (value,)))
     for call in history.calls:
         value = model.seen(call.operation, call.result)
         if isinstance(value, COLLECTIONS) and type(value) not in written:
-            raise UnreadableError(
-                history.name,
-                call.completion_line,
-                f"the {model.name} model does not support the result {shortened(text_of(value))}: no such value was "
-                f"ever written; there is no model for banks, sets or queues (only {', '.join(MODELS)})",
-            )
-    return model
+            yield call.completion_line, f"it does not support the result {shortened(text_of(value))} without its write"
+
+
+def with_anomaly(
+    judgement: HistoryJudgement, parts: Sequence[HistoryPart], watch: Watch, max_configurations: int | None
+) -> HistoryJudgement:
+    steps = 0
+
+    def count(more: int) -> None:
+        nonlocal steps
+        steps += more
+        if max_configurations and steps > max_configurations:
+            raise LimitError(f"max_configurations={max_configurations}")
+        if steps % 1024 < more:
+            watch.require_within_limits(steps, 0, 0, judgement.checked)
+
+    try:
+        for part in parts:
+            for anomaly in judgement.model.anomalies(part.calls, judgement.consistency, count):
+                call = max(anomaly.calls, key=lambda call: call.completed or 0)
+                where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
+                rejection = Rejection(where, call_line(call), judgement.consistency, anomaly.reason)
+                return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
+    except LimitError as limit:
+        return replace(judgement, checked=0, why=f"stopped at {limit}")
+    if judgement.consistency == INVARIANTS and all(call.result in (None, UNKNOWN) for call in judgement.history.calls):
+        return replace(judgement, checked=0, why="the history has no read that could break an invariant")
+    return judgement
+
+
+def with_search(
+    judgement: HistoryJudgement,
+    parts: Sequence[HistoryPart],
+    watch: Watch,
+    max_configurations: int | None,
+    text: Callable[[Any], str],
+    shrink: bool,
+) -> HistoryJudgement:
+    model, steps = judgement.model, ModelSteps(judgement.model)
+    results = search_all([part.calls for part in parts], steps, watch, max_configurations)
+    judged, budget = tuple(zip(parts, results, strict=True)), SearchBudget(steps, watch, MAX_EXPLANATION_STEPS)
+    decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
+    if impossible := [first_impossible(part, found, budget) for part, found in judged if found.linearizable is False]:
+        first = min(impossible, key=lambda event: event.position)
+        advice = initial_value_advice(first.part, parts, model, text, watch, max_configurations)
+        return replace(
+            judgement,
+            parts=judged,
+            checked=sum(call.completed is not None and call.completed < first.position for call in decided),
+            rejection=rejection_of(first, model, advice),
+            explanation=explain(first, budget) if shrink else first,
+        )
+    why = ""
+    if undecided := [(part, found) for part, found in judged if found.linearizable is None]:
+        part, found = undecided[0]
+        why = f"stopped at {found.why}" + (f" at {keys_text(part)}" if keys_text(part) else "")
+        why += f", {len(undecided)} of {len(judged)} keys are undecided" if len(undecided) > 1 else ""
+        why += "; the invariants hold (--consistency invariants)" if INVARIANTS in model.consistencies else ""
+    return replace(judgement, parts=judged, checked=len(decided), why=why)
 
 
 # The report
 
 
-def judgement_of(
-    history: ClientHistory,
-    model: Model,
-    judged: tuple[JudgedPart, ...],
-    explanation: Explanation | None,
-    advice: str,
-    seconds: float,
-) -> HistoryJudgement:
-    """Return the judgement. `advice` is appended to the reason of a rejection."""
-    undecided, why = [(part, found) for part, found in judged if found.linearizable is None], ""
-    if explanation:
-        checked = sum(
-            call.completed is not None and call.completed < explanation.position
-            for part, found in judged
-            if found.linearizable is not None
-            for call in part.calls
-        )
-    else:
-        checked = sum(len(part.calls) for part, found in judged if found.linearizable)
-        if undecided:
-            part, found = undecided[0]
-            where = f" at {keys_text(part)}" if keys_text(part) else ""
-            others = f", {len(undecided)} of {len(judged)} keys are undecided" if len(undecided) > 1 else ""
-            why = f"stopped at {found.why}{where}{others}"
-        elif not checked:
-            why = "the history has no operation that can be judged"
-    return HistoryJudgement(
-        subject=history.name,
-        checked=checked,
-        unit="operations",
-        against=f"the {model.name} model, for linearizability",
-        assumptions=(*ASSUMPTIONS, *model.assumptions()),
-        rejection=rejection_of(explanation, model, advice) if explanation else None,
-        why=why,
-        details=dict(details(history, model, judged, explanation)),
-        seconds=seconds,
-        model=model,
-        history=history,
-        parts=judged,
-        explanation=explanation,
-    )
-
-
 def rejection_of(explanation: Explanation, model: Model, advice: str) -> Rejection:
-    call, states = explanation.call, [model.show(state) for state in explanation.found.before]
-    others = f" or {len(states) - MAX_STATES} others" if len(states) > MAX_STATES else ""
+    call, states = explanation.call, [model.show(state) for state in explanation.found.states(model)]
+    others = " or others" if len(states) > MAX_STATES else ""
     key = f", {keys_text(explanation.part)}" if keys_text(explanation.part) else ""
     return Rejection(
         where=f"line {call.completion_line}{key}: {call.operation} by process {process_text(call.process)}",
@@ -197,7 +248,9 @@ def rejection_of(explanation: Explanation, model: Model, advice: str) -> Rejecti
         reason="no order of the operations that respects real time explains this outcome"
         + (f"; {advice}" if advice else ""),
         before={"state": " or ".join(states[:MAX_STATES]) + others},
-        after={"result": "done" if call.result is None and call.operation.value is not None else text_of(call.result)},
+        after={
+            "result": "done" if call.result is None and call.operation.function in SILENT else short_text(call.result)
+        },
     )
 
 
@@ -209,9 +262,11 @@ def keys_text(part: HistoryPart) -> str:
     return ("key " if len(part.keys) == 1 else "keys ") + names + (", ..." if len(part.keys) > MAX_STATES else "")
 
 
-def details(
-    history: ClientHistory, model: Model, judged: Sequence[JudgedPart], explanation: Explanation | None
-) -> Iterator[tuple[str, Any]]:
+def details(judgement: HistoryJudgement) -> Iterator[tuple[str, Any]]:
+    history, model, judged, explanation = judgement.history, judgement.model, judgement.parts, judgement.explanation
+    if anomaly := judgement.anomaly:
+        yield "operations of the anomaly", call_lines(anomaly.calls)
+        yield from [("dependencies", anomaly.cycle)] if anomaly.cycle else []
     if explanation:
         yield from explanation_details(explanation)
     keys, sizes = {key for part, _ in judged for key in part.keys} - {None}, [len(part.calls) for part, _ in judged]
@@ -231,7 +286,8 @@ def details(
     undecided = sum(found.linearizable is None for _, found in judged)
     if undecided and explanation:
         yield "keys that are undecided", undecided
-    yield "configurations", sum(found.configurations for _, found in judged)
+    if judged:
+        yield "configurations", sum(found.configurations for _, found in judged)
 
 
 def explanation_details(explanation: Explanation) -> Iterator[tuple[str, Any]]:
@@ -240,16 +296,17 @@ def explanation_details(explanation: Explanation) -> Iterator[tuple[str, Any]]:
         yield "first impossible event", f"the history up to the event before it has a linearization; {tried}"
     else:
         yield "impossible at the latest here", "a limit was reached before an earlier event could be excluded"
-    needed = sorted(explanation.needed, key=lambda call: call.invoked)
-    more = ("...",) if len(needed) > MAX_OPERATIONS else ()
-    yield (
-        "outcomes that contradict each other, for any outcomes of the other operations",
-        (*map(call_line, needed[:MAX_OPERATIONS]), *more),
-    )
-    yield "can one of these be left out", "no" if explanation.is_minimal else "perhaps: a limit was reached"
+    if needed := call_lines(explanation.needed):
+        yield "outcomes that contradict each other, for any outcomes of the other operations", needed
+        yield "can one of these be left out", "no" if explanation.is_minimal else "perhaps: a limit was reached"
     order = explanation.found.order
     more = ("...",) if len(order) > MAX_OPERATIONS else ()
     yield f"longest order before it ({len(order)} operations)", (*more, *map(call_line, order[-MAX_OPERATIONS:]))
+
+
+def call_lines(calls: Sequence[ClientCall]) -> tuple[str, ...]:
+    more = ("...",) if len(calls) > MAX_OPERATIONS else ()
+    return *map(call_line, sorted(calls, key=lambda call: call.invoked)[:MAX_OPERATIONS]), *more
 
 
 def call_line(call: ClientCall) -> str:

@@ -1,13 +1,28 @@
 """Models of stores: the interface, the register and the key-value store."""
 
-from collections.abc import Hashable, Iterable
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from copy import copy
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientHistory, Operation, Unknown
-from raftcheck.oracle.history.values import ResultAtRevision, same, text_of, to_hashable
+from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
+from raftcheck.oracle.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
 
 State = Hashable
+
+StepCounter = Callable[[int], None]
+"""Counts steps of work as configurations, and raises LimitError at a limit."""
+
+LINEARIZABLE, INVARIANTS = "linearizable", "invariants"
+
+
+class Anomaly(NamedTuple):
+    """Operations that contradict each other, with Jepsen's name for that. `cycle` has lines for the report."""
+
+    name: str
+    reason: str
+    calls: tuple[ClientCall, ...]
+    cycle: tuple[str, ...] = ()
 
 
 class Model:
@@ -19,6 +34,12 @@ class Model:
     name: ClassVar[str] = "a model"
     functions: ClassVar[frozenset[str]] = frozenset()
     """The supported functions."""
+
+    consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE,)
+    """The consistency models that can be checked, the default first."""
+
+    needs_search: ClassVar[bool] = True
+    """False if `anomalies` finds all violations."""
 
     together: str = ""
     """Why all operations must be judged together; "" if keys can be judged separately."""
@@ -45,6 +66,14 @@ class Model:
     def is_read(self, operation: Operation, result: Any) -> bool:
         """Return whether an operation with this result never changes the state. This makes the search faster."""
         return False
+
+    def observable(self, state: State) -> Hashable:
+        """Return a key of a state. States with equal keys must allow the same sequences of operations."""
+        return distinct(state)
+
+    def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """Yield violations that need no search for a linearization. Only the first one is taken."""
+        return iter(())
 
     def check(self, operation: Operation, result: Any) -> None:
         """Raise ValueError, with the reason, if an operation or its result is invalid."""
@@ -161,6 +190,21 @@ class KeyValue(SingleValueModel):
     def __init__(self, absent: Hashable | None = None) -> None:
         super().__init__(absent)
         self.absent = absent
+        self._compared: list[str] | None = None
+
+    def fitted(self, history: ClientHistory) -> Model:
+        model: Any = copy(super().fitted(history))
+        calls: list[Any] = history.calls
+        compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
+        model._compared = sorted({value for value in (*compared, self.absent) if isinstance(value, str)})
+        return model  # type: ignore[no-any-return]
+
+    def observable(self, state: Any) -> Hashable:
+        """Return one key for all texts that no appends can turn into a value that is read or compared."""
+        if self._compared is None or not isinstance(text := state[0], str):
+            return distinct(state)
+        at = bisect_left(self._compared, text)
+        return text if at < len(self._compared) and self._compared[at].startswith(text) else UNKNOWN
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
         """Return the value of the key after an operation, in a tuple. Only strings can be appended to."""

@@ -70,6 +70,10 @@ def scene_of(judgement: HistoryJudgement) -> Scene:
     """Return the content of a picture: for a rejection, the operations of its explanation and those around them."""
     title = str(judgement).splitlines()[0]
     explanation = judgement.explanation
+    if judgement.anomaly:
+        calls = tuple(sorted(set(judgement.anomaly.calls), key=lambda call: call.number)[-MAX_DRAWN:])
+        last, left_out = max(calls, key=lambda call: call.completed or 0), len(judgement.history.calls) - len(calls)
+        return Scene(title, calls, (), frozenset(call.number for call in calls), last.number, left_out)
     if not explanation:
         calls = tuple(judgement.history.calls)
         order = judgement.parts[0][1].order if len(judgement.parts) == 1 else ()

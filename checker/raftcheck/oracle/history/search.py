@@ -1,38 +1,46 @@
-"""The search for a linearization: converts operations to numbers and the result back.
+"""The search for a linearization.
 
-Each step of the model is computed once and cached as a number for all searches of a history. `kernel` does the rest.
+A *configuration* consists of a position in the history, the state of the model, the open operations that have not taken
+effect, and the operations of unknown outcome that have. An operation takes effect only when the next event completes
+one that has not yet ("just in time", Lowe 2017); every open operation is then a choice (Wing & Gong 1993).
 
-A history of independent objects is linearizable if that of each object is (locality, Herlihy & Wing 1990), so parts
-without common keys are searched separately (P-compositionality, Horn & Kroening 2015).
+The search has rounds: in the first, no operation of unknown outcome takes effect, in the second one, and so on. Each
+round is a depth-first search. These reductions keep it exact:
+
+- Parts without common keys are searched separately (P-compositionality, Horn & Kroening 2015).
+- An open read that is possible now takes effect at once: a linearization with the read at a later place is still one if
+  the read is moved here. (This is not true for a write of the current value, which may change something later.)
+- Open operations with the same request and result are interchangeable, so only the first to complete is tried.
+- If two configurations are equal except that one has used more operations of unknown outcome, it can do nothing that
+  the other cannot. Because of the rounds, the other one is found first.
 """
 
 import math
-from collections.abc import Hashable, Sequence
-from dataclasses import dataclass, replace
+from bisect import bisect_left
+from collections import defaultdict
+from collections.abc import Hashable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import Any
 
-import numpy as np
-
-from raftcheck.explore.columns import IntegerMap, Interner, resized
-from raftcheck.explore.kernels.rows import EMPTY
-from raftcheck.explore.limits import MemoryLimitError, Watch
+from raftcheck.explore.limits import Watch
 from raftcheck.model import ModelError
-from raftcheck.oracle.history import kernel
-from raftcheck.oracle.history.events import ClientCall, Operation
+from raftcheck.oracle.history.events import ClientCall
 from raftcheck.oracle.history.models import Model, State
 from raftcheck.oracle.history.values import distinct
 
-CHOICES_PER_CHECK, STEPS_PER_CHECK = 1 << 21, 1 << 10
-"""Number of choices, and of steps of the model, between two checks of the limits."""
+CONFIGURATIONS_PER_CHECK = FIRST_TURN_SIZE = 1 << 8
+"""Configurations between two checks of the limits, and in the first turn of each part."""
 
-INITIAL_SIZE, FIRST_TURN_SIZE = 1 << 8, 1 << 14
-"""In configurations: the initial size of the tables, and the length of the first turn of each group."""
+MAX_COMPARED = 64
+"""Number of configurations at the furthest event that are kept for the report."""
 
-GROWING = ("heads", "used", "parents", "choices", "chain", "slots")
-"""The tables that grow with the configurations; the last one is rebuilt."""
+IMPOSSIBLE = -1
+"""In place of the number of a state."""
 
-MAX_COMPARED = 256
-"""Number of configurations at the furthest event that are compared to find the longest order."""
+Configuration = tuple[int, int, int, int, Any, Any]
+"""Number of completions passed; open operations, a bit for each following completion; number of the state; used
+operations of unknown outcome, as bits; the operation that took effect last; the configuration before that."""
 
 
 @dataclass(frozen=True)
@@ -48,89 +56,110 @@ def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
 
     Operations with common keys belong to the same part, also indirectly.
     """
-    import networkx as nx  # slow to import
-
-    keys_of: dict[int, list[Hashable]] = {}
-    graph: nx.Graph[tuple[str, Any]] = nx.Graph()
+    named: list[dict[Hashable, Hashable]] = []
     for call in calls:
-        keys = model.keys(call.operation)
-        if keys is None:
+        if (keys := model.keys(call.operation)) is None:
             return [HistoryPart((), tuple(calls))]
-        keys_of[call.number] = list(keys)
-        graph.add_node(("operation", call.number))
-        graph.add_edges_from((("operation", call.number), ("key", distinct(key))) for key in keys_of[call.number])
-    parts = []
-    for component in nx.connected_components(graph):
-        together = [calls[number] for number in sorted(number for kind, number in component if kind == "operation")]
-        named = {distinct(key): key for call in together for key in keys_of[call.number]}
-        parts.append(HistoryPart(tuple(sorted(named.values(), key=repr)), tuple(together)))
-    return sorted(parts, key=lambda part: part.calls[0].number)
+        named.append({distinct(key): key for key in keys})
+    owners: Any = {key: key for keys in named for key in keys}
+    if any(len(keys) > 1 for keys in named):
+        from networkx.utils import UnionFind  # slow to import
+
+        owners = UnionFind()
+        for keys in named:
+            owners.union(*keys)
+    groups: dict[Hashable, tuple[dict[Hashable, Hashable], list[ClientCall]]] = defaultdict(lambda: ({}, []))
+    for call, own in zip(calls, named, strict=True):
+        all_keys, together = groups[owners[next(iter(own))] if own else call]
+        all_keys |= own
+        together.append(call)
+    return [HistoryPart(tuple(sorted(keys.values(), key=repr)), tuple(calls)) for keys, calls in groups.values()]
 
 
 class ModelSteps:
-    """The states and steps of a model as numbers, shared by all searches of a history."""
+    """The states of a model as numbers, and its steps, shared by all searches of a history."""
 
     def __init__(self, model: Model) -> None:
         self.model = model
-        self.next = IntegerMap()
-        self._states, self._labels = Interner[object](), Interner[object]()
         self.states: list[State] = []
-        self.labels: list[tuple[Operation, object]] = []
-        self.reads: list[bool] = []
+        self._numbers: dict[Hashable, int] = {}
+        self._effects: dict[Hashable, Effect] = {}
+        self.number(model.initial())
 
-    def state(self, state: State) -> int:
+    def number(self, state: State) -> int:
         try:
-            number = self._states.number(distinct(state))
+            number = self._numbers.setdefault(self.model.observable(state), len(self.states))
         except TypeError as error:
             raise ModelError(f"{self.model.name} has a state that is not hashable: {state!r}") from error
         if number == len(self.states):
             self.states.append(state)
         return number
 
-    def label(self, call: ClientCall) -> int:
+    def effect(self, call: ClientCall) -> "Effect":
         asked = call.operation
-        number = self._labels.number(
-            (asked.function, distinct(asked.key), distinct(asked.value), distinct(call.result))
-        )
-        if number == len(self.labels):
-            self.labels.append((asked, call.result))
-            self.reads.append(self.model.is_read(asked, call.result))
-        return number
+        label = asked.function, distinct(asked.key), distinct(asked.value), distinct(call.result)
+        if label not in self._effects:
+            self._effects[label] = Effect(self, call)
+        return self._effects[label]
 
-    def answer(self, state: int, label: int) -> None:
-        """Compute a step of the model, unless it is cached."""
-        key = state << 32 | label
-        if self.next[key] == EMPTY:
-            operation, result = self.labels[label]
-            after = self.model.step(self.states[state], operation, result)
-            number = kernel.IMPOSSIBLE if after is None else self.state(after)
-            if self.reads[label] and number not in (state, kernel.IMPOSSIBLE):
-                raise ModelError(f"{self.model.name}: is_read returns True for {operation}, but it changes the state")
-            self.next.add(key, number)
+
+class Effect(dict[int, int]):
+    """The state after a request with a result, by the state before it. Each is computed on its first use."""
+
+    def __init__(self, steps: ModelSteps, call: ClientCall) -> None:
+        self._steps, self._call = steps, call
+        self.is_read = steps.model.is_read(call.operation, call.result)
+
+    def __missing__(self, state: int) -> int:
+        steps, operation = self._steps, self._call.operation
+        after = steps.model.step(steps.states[state], operation, self._call.result)
+        number = self[state] = IMPOSSIBLE if after is None else steps.number(after)
+        if self.is_read and number not in (state, IMPOSSIBLE):
+            raise ModelError(f"{steps.model.name}: is_read returns True for {operation}, but it changes the state")
+        return number
 
 
 @dataclass(frozen=True)
 class SearchResult:
     """The result of a search.
 
-    `linearizable` is None if a limit was reached, with the limit in `why`. `order` is a linearization, or one of the
-    longest partial ones. `blocked` is the first operation whose completion cannot be passed, `before` has the states
-    before it. `configurations` counts the configurations in memory.
+    `linearizable` is None if a limit was reached, with the limit in `why`. `blocked` is the first operation whose
+    completion cannot be passed. `configurations` counts the configurations in memory.
     """
 
     linearizable: bool | None
-    order: tuple[ClientCall, ...]
+    furthest: Sequence[Configuration] = field(repr=False, compare=False)
     blocked: ClientCall | None = None
-    before: tuple[State, ...] = ()
     configurations: int = 0
     why: str = ""
+
+    @cached_property
+    def order(self) -> tuple[ClientCall, ...]:
+        """A linearization, or one of the longest partial ones."""
+        return max(map(order_of, self.furthest), key=len, default=())
+
+    def states(self, model: Model) -> Iterator[State]:
+        """Yield some of the states that are possible before the blocked completion."""
+        for configuration in {each[2]: each for each in self.furthest}.values():
+            state = model.initial()
+            for call in order_of(configuration):
+                state = model.step(state, call.operation, call.result)
+            yield state
+
+
+def order_of(configuration: Configuration) -> tuple[ClientCall, ...]:
+    calls = []
+    while configuration[-1]:
+        call, configuration = configuration[-2:]
+        calls.append(call)
+    return tuple(reversed(calls))
 
 
 def search(
     calls: Sequence[ClientCall], steps: ModelSteps, watch: Watch, max_configurations: int | None = None
 ) -> SearchResult:
     """Search for a linearization. Without a limit, the answer is exact."""
-    return LinearizationSearch(calls, steps, watch).resume(max_configurations)
+    return search_all([calls], steps, watch, max_configurations)[0]
 
 
 def search_all(
@@ -141,175 +170,115 @@ def search_all(
     With turns, a hard group does not delay the rejection of another one. `max_configurations` is the limit for all
     groups together.
     """
-    runs = [LinearizationSearch(calls, steps, watch) for calls in groups]
+    runs = {number: LinearizationSearch(calls, steps, watch) for number, calls in enumerate(groups)}
     results: dict[int, SearchResult] = {}
-    left = math.inf if max_configurations is None else max_configurations
-    turn = FIRST_TURN_SIZE
-    while True:
-        for number, run in enumerate(runs):
-            if number not in results or run.is_at_turn_end:
-                before = run.configurations
-                results[number] = run.resume(int(min(turn, before + max(0, left))))
-                left -= run.configurations - before
-        is_over = any(result.linearizable is False for result in results.values())
-        if is_over or left <= 0 or not any(run.is_at_turn_end for run in runs):
+    left, turn = math.inf if max_configurations is None else max_configurations, FIRST_TURN_SIZE
+    while runs:
+        for number, run in list(runs.items()):
+            before = run.configurations
+            results[number] = result = run.resume(min(turn + len(groups[number]), before + left))
+            left -= run.configurations - before
+            if result.linearizable is not None or result.why:
+                del runs[number]
+        if left <= 0 or any(result.linearizable is False for result in results.values()):
             break
-        turn *= 4
+        turn *= 2
     why = f"max_configurations={max_configurations}"
-    return [replace(results[n], why=why) if run.is_at_turn_end else results[n] for n, run in enumerate(runs)]
+    return [replace(result, why=why) if number in runs else result for number, result in results.items()]
 
 
 class LinearizationSearch:
-    """One search with its tables."""
+    """One search, which can be interrupted. `calls` are in the order of their invocations."""
 
     def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, watch: Watch) -> None:
-        self._steps, self._watch = steps, watch
-        self._layout = layout = Layout(calls, steps)
-        kinds, places = layout.kinds, layout.places
-        words = 1 + (places + kernel.WORD - 1) // kernel.WORD
-        self.tables = kernel.Search(
-            events=np.array(layout.events, np.int64).reshape(-1, 4),
-            reads=np.array(steps.reads, np.bool_),
-            unknown_labels=np.array(kinds, np.int64),
-            keys=steps.next.keys,
-            values=steps.next.values,
-            heads=np.zeros((INITIAL_SIZE, words), np.int64),
-            used=np.zeros((INITIAL_SIZE, len(kinds)), np.int32),
-            parents=np.zeros(INITIAL_SIZE, np.int64),
-            choices=np.zeros(INITIAL_SIZE, np.int64),
-            chain=np.zeros(INITIAL_SIZE, np.int64),
-            slots=np.full(2 * INITIAL_SIZE, EMPTY, np.int64),
-            labels=np.full(places, kernel.FREE, np.int64),
-            ends=np.zeros(places, np.int64),
-            offered=np.zeros(len(kinds), np.int64),
-            stack=np.zeros((len(calls) + 2, 2), np.int64),
-            counts=np.zeros(kernel.COUNTERS, np.int64),
-        )
-        if steps.state(steps.model.initial()) != 0:
-            raise ModelError(f"{steps.model.name} has two initial states")
-        self.is_at_turn_end = False
-        """Whether the search stopped at `max_configurations`."""
-        self._is_found = bool(kernel.begin(self.tables))
+        self._known = sorted((call for call in calls if call.completed is not None), key=lambda c: c.completed or 0)
+        self._unknown = [call for call in calls if call.completed is None]
+        self._effects = [steps.effect(call) for call in self._known]
+        ends, begins = [call.completed or 0 for call in self._known], [call.invoked for call in self._unknown]
+        self._offered = [bisect_left(begins, end) for end in ends]
+        self._invoked = [0] * len(ends) + [1]  # by position: the operations that become open; the end stays open
+        for number, call in enumerate(self._known):
+            position = bisect_left(ends, call.invoked)
+            self._invoked[position] |= 1 << number - position
+        self._kinds: dict[int, tuple[Effect, int]] = {}  # equal operations of unknown outcome, as bits
+        for number, effect in enumerate(map(steps.effect, self._unknown)):
+            if not effect.is_read:
+                self._kinds[id(effect)] = effect, self._kinds.get(id(effect), (effect, 0))[1] | 1 << number
+        self._watch, self._found = watch, self._explore()
+        self._furthest: list[Configuration] = []
+        self._position = self.configurations = 0
 
-    @property
-    def configurations(self) -> int:
-        return int(self.tables.counts[kernel.ROWS])
+    def resume(self, max_configurations: float) -> SearchResult:
+        """Continue until the search is decided, has this many configurations, or reaches a limit of the watch."""
+        furthest, end = self._furthest, len(self._known)
+        while (count := self.configurations) < max_configurations:
+            if count % CONFIGURATIONS_PER_CHECK == 0 and (
+                why := self._watch.limit_reached(count, 0, self._position, end)
+            ):
+                return SearchResult(None, furthest, configurations=count, why=why)
+            if (found := next(self._found, None)) is None:
+                return SearchResult(False, furthest, self._known[self._position], count)
+            self.configurations += 1
+            if found[0] > self._position:
+                self._position = found[0]
+                furthest.clear()
+            if found[0] == self._position and len(furthest) < MAX_COMPARED:
+                furthest.append(found)
+            if found[0] == end:
+                return SearchResult(True, furthest, configurations=count + 1)
+        return SearchResult(None, furthest, configurations=count)
 
-    def resume(self, max_configurations: int | None = None) -> SearchResult:
-        """Continue the search until it is decided or a limit is reached."""
-        asked, status, why = 0, kernel.PAUSE, ""
-        while not self._is_found and status != kernel.EXHAUSTED:
-            if status != kernel.ASK or asked % STEPS_PER_CHECK == 0:
-                why = self._limit_reached(max_configurations) or (
-                    self._grow(max_configurations) if status == kernel.GROW else ""
-                )
-                if why:
-                    return self._result(None, why)
-            status = kernel.search_on(self.tables, CHOICES_PER_CHECK)
-            self._is_found = status == kernel.FOUND
-            if status == kernel.ASK:
-                self._answer()
-                asked += 1
-        return self._result(self._is_found)
-
-    def _answer(self) -> None:
-        """Compute the missing step of the model, or those of all open reads."""
-        tables, steps = self.tables, self._steps
-        state, asked = int(tables.counts[kernel.STATE]), int(tables.counts[kernel.LABEL])
-        reads = [label for label in tables.labels.tolist() if label != kernel.FREE and steps.reads[label]]
-        for label in reads if asked == kernel.FREE else [asked]:
-            steps.answer(state, label)
-        if tables.keys is not steps.next.keys:
-            self.tables = tables._replace(keys=steps.next.keys, values=steps.next.values)
-
-    def _limit_reached(self, max_configurations: int | None) -> str:
-        counts, rows = self.tables.counts, self.configurations
-        self.is_at_turn_end = max_configurations is not None and rows >= max_configurations
-        if self.is_at_turn_end:
-            return f"max_configurations={max_configurations}"
-        taken, furthest = int(counts[kernel.TAKEN]), int(counts[kernel.FURTHEST])
-        return self._watch.limit_reached(rows, taken, furthest, len(self._layout.events)) or ""
-
-    def _grow(self, max_configurations: int | None) -> str:
-        """Double the size of the tables, up to `max_configurations`.
-
-        Returns the memory limit if that would exceed it, else "".
-        """
-        tables, count = self.tables, self.configurations
-        room = 2 * len(tables.heads)
-        if max_configurations is not None:
-            room = max(min(room, max_configurations + 2), count + 2)
-        try:
-            self._watch.afford(sum(getattr(tables, name).nbytes for name in GROWING) * 2)
-            arrays = {name: getattr(tables, name) for name in GROWING[:-1]}
-            grown = {name: resized(array, (room, *array.shape[1:])) for name, array in arrays.items()}
-            slots = np.full(2 * len(tables.slots), EMPTY, np.int64)
-        except MemoryLimitError as limit:
-            return str(limit)
-        except MemoryError:
-            return "the end of the available memory"
-        kernel.enter_slots(grown["heads"], count, slots, grown["chain"])
-        self.tables = tables._replace(slots=slots, **grown)
-        return ""
-
-    def _result(self, linearizable: bool | None, why: str = "") -> SearchResult:
-        """Return the result in terms of the history."""
-        rows, furthest = self.configurations, int(self.tables.counts[kernel.FURTHEST])
-        heads = self.tables.heads[:rows, 0]
-        at_furthest = np.flatnonzero(heads >> 32 == furthest)
-        order = max((self._order(int(row)) for row in at_furthest[-MAX_COMPARED:]), key=len, default=())
-        if linearizable is not False:
-            return SearchResult(linearizable, order, configurations=rows, why=why)
-        before = tuple(self._steps.states[state] for state in np.unique(heads[at_furthest] & 0xFFFFFFFF))
-        return SearchResult(False, order, self._layout.calls[furthest], before, rows)
-
-    def _order(self, row: int) -> tuple[ClientCall, ...]:
-        """Return the operations that took effect on the path to a configuration."""
-        choices = []
-        while row != 0:
-            choices.append(int(self.tables.choices[row]))
-            row = int(self.tables.parents[row])
-        unknown = [iter(calls) for calls in self._layout.unknown]
-        return tuple(
-            self._layout.calls[choice] if choice >= 0 else next(unknown[~choice]) for choice in reversed(choices)
-        )
-
-
-class Layout:
-    """Operations as events for the kernel.
-
-    `events` are rows of kind, place, label and completing event; `calls` has the operation of each. `kinds` has the
-    labels of operations of unknown outcome, `unknown` these operations in the order of their invocations.
-    """
-
-    def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps) -> None:
-        self.events: list[list[int]] = []
-        self.calls: list[ClientCall] = []
-        self.kinds: list[int] = []
-        self.unknown: list[list[ClientCall]] = []
-        self.places = 0
-        free: list[int] = []
-        holding: dict[int, list[int]] = {}
-        numbers: dict[int, int] = {}
-        moments = [(call.invoked, False, call) for call in calls]
-        moments += [(call.completed, True, call) for call in calls if call.completed is not None]
-        for _, completes, call in sorted(moments, key=lambda moment: moment[:2]):
-            label = steps.label(call)
-            if completes:
-                invocation = holding.pop(call.number)
-                invocation[3] = len(self.events)
-                place, kind = invocation[1], kernel.COMPLETE
-                free.append(place)
-            elif call.completed is None:
-                place, kind = numbers.setdefault(label, len(numbers)), kernel.OFFER
-                if place == len(self.kinds):
-                    self.kinds.append(label)
-                    self.unknown.append([])
-                self.unknown[place].append(call)
+    def _explore(self) -> Iterator[Configuration]:
+        """Yield all reachable configurations."""
+        seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
+        stack: list[Iterator[Configuration]] = [iter([(0, self._invoked[0], 0, 0, None, None)])]
+        next_round: list[Configuration] = []
+        while stack:
+            for found in stack[-1]:
+                key, used = found[:3], found[3]
+                others = seen.get(key, ())
+                for other in others:
+                    if other & used == other:
+                        break
+                else:
+                    seen[key] = (*others, used)
+                    yield found
+                    stack.append(self._known_steps(found, next_round))
+                    break
             else:
-                place, kind = free.pop() if free else self.places, kernel.INVOKE
-                self.places = max(self.places, place + 1)
-            self.events.append([kind, place, label, 0])
-            if kind == kernel.INVOKE:
-                holding[call.number] = self.events[-1]
-            self.calls.append(call)
+                stack.pop()
+                if not stack and next_round:
+                    stack, next_round = [self._unknown_steps(next_round)], []
+
+    def _known_steps(self, before: Configuration, next_round: list[Configuration]) -> Iterator[Configuration]:
+        """Yield the configurations after an open operation. The first to complete has often taken effect first."""
+        start, rest, state, used, _, _ = before
+        choices: dict[int, int] = {}
+        while rest:
+            number = start + (rest & -rest).bit_length() - 1
+            rest &= rest - 1
+            effect = self._effects[number]
+            if not effect.is_read:
+                choices.setdefault(id(effect), number)
+            elif effect[state] == state:
+                choices = {0: number}
+                break
+        else:
+            next_round.append(before)
+        for number in choices.values():
+            if (after := self._effects[number][state]) != IMPOSSIBLE:
+                position, pending = start, before[1] ^ 1 << number - start
+                while not pending & 1:
+                    position += 1
+                    pending = pending >> 1 | self._invoked[position]
+                yield position, pending, after, used, self._known[number], before
+
+    def _unknown_steps(self, last_round: list[Configuration]) -> Iterator[Configuration]:
+        """Yield the configurations after one more operation of unknown outcome."""
+        for before in reversed(last_round):
+            position, pending, state, used, _, _ = before
+            unused = (1 << self._offered[position]) - 1 & ~used
+            for effect, equal in self._kinds.values():
+                if (free := unused & equal) and (after := effect[state]) not in (state, IMPOSSIBLE):
+                    first = free & -free
+                    yield position, pending, after, used | first, self._unknown[first.bit_length() - 1], before

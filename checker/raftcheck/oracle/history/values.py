@@ -40,6 +40,8 @@ class ResultAtRevision:
 
 COLLECTIONS = (tuple, frozenset, Items)
 
+SCALARS = frozenset({int, str, float, type(None), Name})
+"""Types whose values never equal one of another meaning."""
 
 MAX_LEVELS = 100
 """Values may be nested this deeply."""
@@ -49,6 +51,8 @@ def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:
     """Return a value as a hashable one. Raises ValueError if that is impossible, or for more than `levels` levels."""
     if not levels:
         raise ValueError(f"a value is nested more than {MAX_LEVELS} levels deep")
+    if type(value) in SCALARS:
+        return value  # type: ignore[no-any-return]
     inner = partial(to_hashable, levels=levels - 1)
     match value:
         case list() | tuple():
@@ -75,6 +79,8 @@ def from_hashable(value: Any) -> Any:
 def distinct(value: Any) -> Hashable:
     """Return a key that is equal only for equal values of the same type: in Python, True equals 1."""
     match value:
+        case _ if type(value) in SCALARS:
+            pass
         case bool():
             return (bool, value)
         case tuple():
@@ -91,6 +97,19 @@ def distinct(value: Any) -> Hashable:
 def same(value: Any, other: Any) -> bool:
     """Return whether two values are equal and of the same type; 1 equals 1.0 but not true."""
     return bool(value == other) and distinct(value) == distinct(other)
+
+
+def name_of(value: Any) -> str | None:
+    """Return the name in a keyword or string; None for other values."""
+    if isinstance(value, Name):
+        return value.text.removeprefix(":")
+    return value if isinstance(value, str) else None
+
+
+def short_text(value: Any, most: int = 200) -> str:
+    """Return a value as text, without the middle of a long one."""
+    text = text_of(value)
+    return text if len(text) <= most else f"{text[: most // 2]} ... {text[-most // 2 :]}"
 
 
 def text_of(value: Any) -> str:

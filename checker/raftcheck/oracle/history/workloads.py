@@ -1,0 +1,271 @@
+"""Models for Jepsen's tests of locks, counters, queues, sets and banks.
+
+Their invariants are those of Jepsen's checkers. They follow from linearizability, and need no search.
+"""
+
+from collections import Counter as Multiset
+from collections.abc import Hashable, Iterator, Sequence
+from itertools import groupby
+from typing import Any
+
+from raftcheck.oracle.history.events import UNKNOWN, ClientCall, Operation
+from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter
+from raftcheck.oracle.history.values import Items, distinct, name_of, same, short_text
+
+
+def require(is_valid: object, expected: str, value: Any) -> None:
+    if not is_valid and value is not UNKNOWN:
+        raise ValueError(f"expected {expected}, not {short_text(value)}")
+
+
+def answered(calls: Sequence[ClientCall], *functions: str) -> list[Any]:
+    return [call for call in calls if call.operation.function in functions and call.completed is not None]
+
+
+class Mutex(Model):
+    """A lock with `acquire` and `release`, free at first. As in Knossos, any process may release it."""
+
+    name = "mutex"
+    functions = frozenset({"acquire", "release"})
+
+    def initial(self) -> State:
+        return "free"
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        after = "held" if operation.function == "acquire" else "free"
+        return None if state == after else after
+
+    def check(self, operation: Operation, result: Any) -> None:
+        require(operation.value is None, "no value (name a lock with :key)", operation.value)
+        require(result is None or result is True, "no result (a refused operation has the type fail)", result)
+
+
+class Workload(Model):
+    """A model with invariants, whose state is `first` at the beginning."""
+
+    consistencies = (LINEARIZABLE, INVARIANTS)
+
+    def __init__(self, first: Any) -> None:
+        self.first = first
+
+    def initial(self) -> Any:
+        return self.first
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == "read"
+
+    def with_initial_value(self, value: Any) -> Model:
+        self.check(Operation("read"), value)
+        return type(self)(value)
+
+    def assumptions(self) -> tuple[str, ...]:
+        return (f"the {self.name} begins with {'any balances' if self.first is None else short_text(self.first)}",)
+
+
+class Counter(Workload):
+    """A whole number with `add` n and `read`."""
+
+    name = "counter"
+    functions = frozenset({"add", "read"})
+
+    def step(self, state: Any, operation: Operation, result: Any) -> Any:
+        if operation.function == "add":
+            return state + operation.value
+        return state if result in (state, UNKNOWN) else None
+
+    def check(self, operation: Operation, result: Any) -> None:
+        number = operation.value if operation.function == "add" else result
+        require(type(number) is int, "a whole number", number)
+        require(operation.function == "read" or result is None, "no result of add", result)
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """A read is between the least and the greatest sum that is possible while it is open."""
+        events = {at: call for call in calls for at in (call.invoked, call.completed) if at is not None}
+        begun, done, done_before = [0, 0], [0, 0], {}  # sums of the negative and of the positive numbers
+        for at, call in sorted(events.items()):
+            if call.operation.function == "add":
+                (begun if at == call.invoked else done)[call.operation.value > 0] += call.operation.value
+            elif at == call.invoked:
+                done_before[call.number] = tuple(done)
+            else:
+                negative, positive = done_before.pop(call.number)
+                least, most = self.first + positive + begun[0], self.first + negative + begun[1]
+                if not least <= call.result <= most:
+                    yield Anomaly("out-of-bounds", f"the additions allow only {least} to {most}", (call,))
+
+
+class Queue(Workload):
+    """First in, first out: `enqueue` v, `dequeue` (nil if it is empty), and `drain`, which returns all elements."""
+
+    name = "queue"
+    functions = frozenset({"enqueue", "dequeue", "drain"})
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        if operation.function == "enqueue":
+            return (*state, operation.value)
+        taken, rest = (state, ()) if operation.function == "drain" else (state[0] if state else None, state[1:])
+        return rest if result is UNKNOWN or same(taken, result) else None
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == "dequeue" and result is None
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if operation.function == "enqueue":
+            require(operation.value is not None, "an element", None)
+        elif operation.function != "dequeue":
+            require(isinstance(result, tuple), "a list", result)
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """No element is taken more often than it was enqueued. Elements from before a drain are taken."""
+        enqueues = [call for call in calls if call.operation.function == "enqueue"]
+        offered = Multiset(map(distinct, (*self.first, *(call.operation.value for call in enqueues))))
+        taken = Multiset[Hashable]()
+        for call in answered(calls, "dequeue", "drain"):
+            for value in call.result if call.operation.function == "drain" else {call.result} - {None}:
+                taken[key := distinct(value)] += 1
+                if taken[key] > offered[key]:
+                    reason = f"{short_text(value)} is taken more often than it was enqueued"
+                    yield Anomaly("duplicated" if offered[key] else "unexpected", reason, (call,))
+        unknown = Multiset(call.operation.function for call in calls if call.completed is None)
+        for drain in [] if unknown["drain"] else answered(calls, "drain")[-1:]:
+            before = [call for call in answered(calls, "enqueue") if call.completed < drain.invoked]
+            lost = Multiset(map(distinct, (*self.first, *(call.operation.value for call in before)))) - taken
+            if lost.total() > unknown["dequeue"]:
+                causes = [call for call in before if distinct(call.operation.value) in lost]
+                yield Anomaly("lost", "elements are never taken, although the queue was drained", (*causes, drain))
+
+
+class GrowingSet(Workload):
+    """A set with `add` v and `read`. The reads fix the order of all operations, so there is no search."""
+
+    name = "set"
+    functions = frozenset({"add", "read"})
+    needs_search = False
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if operation.function == "read":
+            require(isinstance(result, tuple | frozenset), "a set or a list", result)
+        else:
+            require(result is None, "no result of add", result)
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """Sort the reads by size, with the additions between them, and compare that order with real time.
+
+        The invariant concerns only the last read.
+        """
+        adds: dict[Hashable, list[ClientCall]] = {}
+        for call in calls:
+            if call.operation.function == "add":
+                adds.setdefault(distinct(call.operation.value), []).append(call)
+        reads = sorted(answered(calls, "read")[-1 if consistency == INVARIANTS else 0 :], key=lambda r: len(r.result))
+        known, latest, previous = set(map(distinct, self.first)), None, list[ClientCall]()
+        for _, group in groupby(reads, key=lambda read: len(read.result)):
+            for read in (equal := list(group)):
+                values = {distinct(value): value for value in read.result}
+                if len(values) < len(read.result):
+                    yield Anomaly("duplicated", "an element occurs twice", (read,))
+                if not known <= values.keys():
+                    reason = "each read has an element that the other lacks" if previous else "an initial one is absent"
+                    yield Anomaly("lost", reason, (*previous, read))
+                new = [key for key in values if key not in known]
+                for key in new:
+                    if key not in adds or adds[key][0].invoked > read.completed:
+                        yield Anomaly("unexpected", f"{short_text(values[key])} was not added before", (read,))
+                yield from missed(latest, [add for key in new for add in adds[key]], "stale")
+                latest = max(filter(None, [latest, *(adds[key][0] for key in new)]), key=invocation, default=None)
+                known, previous = set(values), [read]
+            yield from missed(latest, equal, "stale")
+            latest = max(filter(None, [latest, *equal]), key=invocation)
+        yield from missed(latest, [add for key in adds if key not in known for add in adds[key]], "lost", previous)
+
+
+def invocation(call: ClientCall) -> int:
+    return call.invoked
+
+
+def missed(first: Any, later: Sequence[Any], name: str, shown_by: Sequence[Any] = ()) -> Iterator[Anomaly]:
+    """Yield an anomaly if an operation must follow `first`, but completed before its invocation."""
+    for call in later if first else ():
+        if call.completed is not None and call.completed < first.invoked:
+            reason = f"the reads put line {first.line} before line {call.line}, which had completed before it began"
+            yield Anomaly(name, reason, (call, first, *(read for read in shown_by if read is not first)))
+
+
+class Bank(Workload):
+    """Accounts with `transfer` {:from :to :amount} and `read`, which returns all balances.
+
+    A state has the balances that are not 0, and whether they are known.
+    """
+
+    name = "bank"
+    functions = frozenset({"transfer", "read"})
+    allows_overdraft = False
+
+    def initial(self) -> State:
+        return bank_state(balances(self.first or ()), is_known=self.first is not None)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        if operation.function == "read":
+            read = state if result is UNKNOWN else bank_state(balances(result), is_known=True)
+            return read if read == state or not state[1] else None
+        accounts, transfer = Multiset(dict(state[0])), balances(operation.value)
+        accounts[account_name(transfer["from"])] -= transfer["amount"]
+        accounts[account_name(transfer["to"])] += transfer["amount"]
+        return bank_state(accounts, is_known=True) if state[1] else state
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == "read" and (self.first is not None or result is UNKNOWN)
+
+    def observable(self, state: State) -> Hashable:
+        return state
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if operation.function == "read":
+            require(isinstance(result, Items | tuple), "a map or a list of balances", result)
+        else:
+            fields = balances(operation.value) if isinstance(operation.value, Items) else {}
+            is_valid = {"from", "to"} <= fields.keys() and type(fields.get("amount")) is int
+            require(is_valid, "a transfer such as {:from 0, :to 1, :amount 5}", operation.value)
+            require(result is None or result is True, "no result (a refused transfer has the type fail)", result)
+
+    def with_initial_value(self, value: Any) -> Model:
+        model = super().with_initial_value(value)
+        require(all(type(amount) is int for amount in balances(value).values()), "whole numbers", value)
+        return model
+
+    def show(self, state: Any) -> str:
+        return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state[0])) + "}"
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """All reads have the same total, and no negative balance."""
+        reads = answered(calls, "read")
+        for read in reads:
+            amounts = balances(read.result).values()
+            if any(type(amount) is not int for amount in amounts):
+                yield Anomaly("nil-balance", "a balance is not a whole number", (read,))
+            total = sum(balances(reads[0].result if self.first is None else self.first).values())
+            if sum(amounts) != total:
+                causes = (reads[0], read) if self.first is None else (read,)
+                yield Anomaly("wrong-total", f"the total is {sum(amounts)} instead of {total}", causes)
+            if min(amounts, default=0) < 0 and not self.allows_overdraft:
+                yield Anomaly("negative-value", "a balance is negative; the model overdraft-bank allows that", (read,))
+
+
+class OverdraftBank(Bank):
+    """A bank whose balances may be negative: Jepsen's :negative-balances?."""
+
+    name = "overdraft-bank"
+    allows_overdraft = True
+
+
+def account_name(account: Any) -> str:
+    """Return an account as text, because JSON turns the keys of maps into text."""
+    return name_of(account) or str(account)
+
+
+def balances(value: Any) -> dict[str, Any]:
+    return {account_name(key): item for key, item in (value.pairs if isinstance(value, Items) else enumerate(value))}
+
+
+def bank_state(accounts: dict[str, int], is_known: bool) -> State:
+    return frozenset(item for item in accounts.items() if item[1]), is_known
