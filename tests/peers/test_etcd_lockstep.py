@@ -2,6 +2,7 @@
 
 import json
 import random
+import shlex
 import subprocess
 from collections import Counter
 from pathlib import Path
@@ -11,6 +12,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from raftcheck.cli.main import main
 from raftcheck.explain.steps import TraceHeader, TraceStep
 from raftcheck.oracle import judge_lockstep
 from tests.peers.faults import ETCD_FAULTS
@@ -110,3 +112,9 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     for seed in (1, 2):
         judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="at-most-once")
         assert judgement.answer in ("reject", "differs"), f"seed {seed}: {judgement}"
+
+
+@pytest.mark.parametrize("option", OPTIONS)
+def test_the_adapter_passes_the_questions(etcd_raft: Path, option: str) -> None:
+    command = [str(etcd_raft), "lockstep", *OPTIONS[option]]
+    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command)]) == 0

@@ -1,11 +1,13 @@
 """PySyncObj, judged: an old version with three faults that are known, and the newest one."""
 
+import shlex
 import subprocess
 import sys
 from collections.abc import Callable
 
 import pytest
 
+from raftcheck.cli.main import main
 from raftcheck.oracle import judge_lockstep
 from tests.conftest import ROOT
 from tests.peers.driving import Driven, driven
@@ -213,3 +215,8 @@ def test_every_lie_is_found(command: Command, fault: str) -> None:
     peer = command(NEW, "--journal", "--discard-late-answers")
     judgement = judge_lockstep([sys.executable, FAULTY, fault, *peer], steps=2000, seed=1, runs=20)
     assert judgement.answer in ("reject", "differs"), str(judgement)
+
+
+def test_the_adapter_passes_the_questions(command: Command) -> None:
+    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command(NEW, "--journal"))]) == 0
+    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command(NEW))]) == 3  # cannot crash

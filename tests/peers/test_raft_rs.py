@@ -1,11 +1,13 @@
 """tikv/raft-rs, judged."""
 
+import shlex
 import sys
 from collections import Counter
 from pathlib import Path
 
 import pytest
 
+from raftcheck.cli.main import main
 from raftcheck.oracle import judge_lockstep
 from tests.conftest import ROOT
 from tests.peers.driving import driven
@@ -92,3 +94,9 @@ def test_it_is_accepted(raft_rs: Path, option: str, servers: int) -> None:
 def test_every_lie_is_found(raft_rs: Path, fault: str) -> None:
     judgement = judge_lockstep([sys.executable, FAULTY, fault, str(raft_rs)], steps=2000, seed=1, runs=20)
     assert judgement.answer in ("reject", "differs"), str(judgement)
+
+
+@pytest.mark.parametrize("option", OPTIONS)
+def test_the_adapter_passes_the_questions(raft_rs: Path, option: str) -> None:
+    command = [str(raft_rs), *OPTIONS[option]]
+    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command)]) == 0

@@ -2,6 +2,7 @@
 
 import shlex
 import sys
+from contextlib import closing
 from pathlib import Path
 from typing import Annotated
 
@@ -12,7 +13,8 @@ from raftcheck.cli.history import history as history
 from raftcheck.cli.history import report
 from raftcheck.cli.output import counter_on_stderr, require_writable, write_file
 from raftcheck.model import ModelError
-from raftcheck.oracle.lockstep.adapter import RESPONSE_TIMEOUT_S
+from raftcheck.oracle.lockstep.adapter import RESPONSE_TIMEOUT_S, Adapter
+from raftcheck.oracle.lockstep.adapter_check import check_adapter
 from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
 from raftcheck.oracle.lockstep.schedules import read_schedule
 from raftcheck.oracle.trace.api import FORMATS as TRACE_FORMATS
@@ -39,6 +41,9 @@ NetworkOption = Annotated[
         "network that the trace or the peer names, or any.",
         "NETWORK",
     ),
+]
+CheckAdapterOption = Annotated[
+    bool, typer.Option("--check-adapter", help="Only look for the usual mistakes of an adapter, with three servers.")
 ]
 AllowOption = Annotated[
     list[str] | None, o.option("Accept differences from this rule, such as Timeout (repeatable).", "RULE", "--allow")
@@ -82,10 +87,11 @@ def trace(
 
 def lockstep(
     peer: Annotated[str | None, o.option("Command that starts the adapter (docs/lockstep.md).", "COMMAND")] = None,
+    check: CheckAdapterOption = False,
     rules: o.RulesOption = None,
     servers: o.ServersOption = 3,
     spares: Annotated[int, o.option("Servers that can join: with them, the members change.")] = 0,
-    steps: Annotated[int, o.option("Total number of requests.")] = 2_000,
+    steps: Annotated[int, o.option("Number of random requests; each run then ends without faults.")] = 2_000,
     runs: Annotated[
         int | None, o.option("Number of runs, each with empty disks. By default, one for every 400 requests.")
     ] = None,
@@ -122,12 +128,17 @@ def lockstep(
     """
     peer = peer_command(peer, rules)
     require_writable(json, save)
+    if check and (replay or save):
+        raise ModelError("--check-adapter cannot be combined with --replay or --save")
     if replay is not None:
         judgement = replay_lockstep(
             peer, replay, answer_seconds=answer_seconds, allow=allowed_rules(allow), strict=strict
         )
         return report(judgement, json)
     named = o.one_of("--network", network, NETWORKS) if network else None
+    if check:
+        with closing(Adapter(peer, answer_seconds)) as adapter:
+            return report(check_adapter(adapter, named, allowed_rules(allow)), json)
     with counter_on_stderr("judge lockstep", "requests") as progress:
         judgement = judge_lockstep(
             peer,

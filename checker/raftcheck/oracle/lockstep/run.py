@@ -296,10 +296,13 @@ def recovers(run: LockstepRun) -> bool | None:
     return False
 
 
-def deliver_all(run: LockstepRun) -> None:
-    """Deliver the waiting messages in the order of sending."""
+def deliver_all(run: LockstepRun, isolated: str | None = None) -> None:
+    """Deliver the waiting messages in the order of sending. Those from and to an isolated server are lost."""
     waiting = run.messages.waiting
     for _ in range(MESSAGES_OF_A_ROUND * len(run.servers)):
         if not waiting or run.rejection is not None:
             return
-        run.execute(waiting[0].delivery(run.next_number))
+        if isolated in waiting[0].link:
+            run.messages.set_aside(waiting[0])
+        else:
+            run.execute(waiting[0].delivery(run.next_number))
