@@ -76,7 +76,11 @@ class MessageBase(
         fields = {"term": self.term} | msgspec.structs.asdict(self)
         if isinstance(self, AppendEntries):
             fields["entries"] = [entry.term for entry in self.entries]
-        hidden = {"sender", "to", "id"} | {name for name, value in fields.items() if value is None}
+        hidden = {"sender", "to", "id"} | {name for name, value in fields.items() if value in (None, "")}
+        if fields.get("commit") == fields.get("commit_term") == 0:  # most votes do not have these fields
+            hidden |= {"commit", "commit_term"}
+        if isinstance(self, AppendEntriesResponse) and not (self.success or self.index):
+            hidden.add("index")
         shown = ", ".join(f"{name} {value}" for name, value in fields.items() if name not in hidden)
         return f"{type(self).__name__}({shown}) from {self.sender} to {self.to}"
 

@@ -43,7 +43,7 @@ class Mistaken(ReferencePeer):
             self.states[step["server"]] = step["state"]
         return response
 
-    def respond(self, request: dict[str, Any]) -> dict[str, Any]:
+    def respond(self, request: dict[str, Any]) -> dict[str, Any]:  # noqa: C901 (one case for each mistake)
         state = self.states.get(request.get("server", ""), {})
         match self.mistake, request["do"]:
             case "delivers nothing", "deliver":

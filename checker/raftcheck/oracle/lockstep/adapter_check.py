@@ -182,6 +182,8 @@ def replaces_leader(run: ScriptedRun, leader: str, followers: list[str]) -> bool
 
 
 class Question(NamedTuple):
+    """A question, and the advice for an adapter that fails it."""
+
     script: Callable[[Scripts], object]
     text: str
     advice: str

@@ -18,7 +18,7 @@ from raftcheck.oracle.lockstep.adapter import RESPONSE_TIMEOUT_S, Adapter
 from raftcheck.oracle.lockstep.event_choice import EventChooser
 from raftcheck.oracle.lockstep.protocol import LockstepEvent, Peer
 from raftcheck.oracle.lockstep.reference_peer import ReferencePeer
-from raftcheck.oracle.lockstep.run import FIGURES, NEEDED_TO_RECOVER, RECOVERY_ROUNDS, LockstepRun, recovers
+from raftcheck.oracle.lockstep.run import FIGURES, NEEDED_TO_RECOVER, LockstepRun, recovers
 from raftcheck.oracle.lockstep.schedules import (
     SavedSchedule,
     ScheduleShrinker,
@@ -36,6 +36,9 @@ STEPS_OF_A_RUN = 400
 
 CONTINUATION = 50
 """Number of random requests after the shortest schedule that leads to a difference."""
+
+SHOWN_FIRST, SHOWN_LAST = 10, 30
+"""Number of requests that a report shows at both ends of a long schedule."""
 
 EXCUSES: Mapping[str, tuple[str, ...]] = {
     "client entries taken": ("propose",),
@@ -116,6 +119,11 @@ class LockstepOutcome:
     differences: dict[tuple[str, str], Difference] = field(default_factory=dict)
     schedules: dict[str, tuple[int, list[LockstepEvent]]] = field(default_factory=dict)
 
+    @property
+    def random_requests(self) -> int:
+        """The requests that count as the `steps` of the plan."""
+        return self.requests - self.recovery_requests
+
     def add(self, run: LockstepRun, faulty_requests: int) -> None:
         """Add a run, of which the first requests had faults."""
         self.requests += run.requests
@@ -189,9 +197,9 @@ def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = No
         if run.rejection is not None or outcome.why:
             return outcome
         if progress:
-            progress(outcome.requests, time.monotonic() - started)
+            progress(outcome.random_requests, time.monotonic() - started)
     if is_over() and not outcome.why:
-        outcome.why = f"time limit reached after {outcome.requests:,} of {plan.steps:,} requests"
+        outcome.why = f"time limit reached after {outcome.random_requests:,} of {plan.steps:,} requests"
     return outcome
 
 
@@ -200,7 +208,7 @@ def execute(run: LockstepRun, seed: int, requests: int, is_over: Callable[[], bo
     chooser = EventChooser(run, seed)
     while run.requests < requests and run.rejection is None and not is_over():
         run.execute(chooser.next())
-    return None if run.rejection or is_over() else recovers(run)
+    return None if run.rejection or is_over() else recovers(run, is_over)
 
 
 def judge_peer(
@@ -212,8 +220,8 @@ def judge_peer(
     run, why = outcome.last, outcome.why
     if run is None:
         return Judgement(f"{peer.name} in lockstep", 0, "steps", StepJudge.against, why=why)
-    recovery = f"{outcome.recovery_requests:,} of them after the last fault"
-    details = {"requests": f"{outcome.requests:,} in {outcome.runs} runs, {recovery}"}
+    recovery = f"and {outcome.recovery_requests:,} more to recover"
+    details = {"requests": f"{outcome.random_requests:,} in {outcome.runs} runs, {recovery}"}
     details |= {f"left out, because it is not supported: {do}": reason for do, reason in outcome.unsupported.items()}
     place, rejection = f"request {run.requests:,} of run {outcome.runs}", None
     if run.rejection is None:
@@ -298,7 +306,7 @@ def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
     for number in outcome.unrecovered:
         if number not in reference.unrecovered:
             return (
-                f"run {number} does not recover: after {RECOVERY_ROUNDS} or more rounds without faults, some servers "
+                f"run {number} does not recover: at the limit of rounds or requests without faults, some servers "
                 "have not committed a new entry, unlike in the reference; all steps are allowed"
             )
     return ""
@@ -318,7 +326,7 @@ def shrink_rejection(
     length = "none of them can be left out" if not shrinker.ended else "perhaps not all are necessary"
     details.update(saved_schedule(run, peer, save, f"break the rule; {length}"))
     assert run.rejection is not None
-    return replace(run.rejection, where=f"{place}; {run.rejection.where} of the shortest schedule"), details
+    return replace(run.rejection, where=f"{place}; request {len(run.events):,} of the shortest schedule"), details
 
 
 def saved_schedule(run: LockstepRun, peer: Peer, save: Path | None, effect: str) -> dict[str, str]:
@@ -332,9 +340,12 @@ def saved_schedule(run: LockstepRun, peer: Peer, save: Path | None, effect: str)
 
 
 def schedule_in_words(run: LockstepRun, effect: str) -> dict[str, str]:
-    """Return the schedule in words, one line for each event."""
-    lines = {f"  {number}": run.descriptions[event.number] for number, event in enumerate(run.events, 1)}
-    return {"schedule": f"{len(run.events)} requests that {effect}", **lines}
+    """Return the schedule in words, one line for each event, without the middle of a long one."""
+    lines = [(f"  {number}", run.descriptions[event.number]) for number, event in enumerate(run.events, 1)]
+    if len(lines) > SHOWN_FIRST + 1 + SHOWN_LAST:
+        numbers = f"  {SHOWN_FIRST + 1} to {len(lines) - SHOWN_LAST}"
+        lines[SHOWN_FIRST:-SHOWN_LAST] = [(numbers, "not shown; the file of --save has all requests")]
+    return {"schedule": f"{len(run.events)} requests that {effect}", **dict(lines)}
 
 
 def replay_lockstep(

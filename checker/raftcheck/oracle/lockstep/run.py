@@ -1,7 +1,7 @@
 """One run of a peer: it begins with empty disks, and every step is judged."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 
 from msgspec.structs import replace
 
@@ -263,26 +263,32 @@ entry of the longest log, because a leader may search for the conflicting entry 
 MESSAGES_OF_A_ROUND = 60
 """Limit for each server and round: messages could cause new ones forever."""
 
+MEAN_REQUESTS_OF_A_ROUND = 10
+"""Limit for each server, on average over the allowed rounds. It ends a flood of messages early."""
+
 NEEDED_TO_RECOVER = ("timeout", "heartbeat", "propose", "restart")
 
 
-def recovers(run: LockstepRun) -> bool | None:
+def recovers(run: LockstepRun, is_over: Callable[[], bool] = lambda: False) -> bool | None:
     """Return whether the members elect a leader and all commit a new entry after the last fault.
 
     A peer that does not recover is not rejected: this is liveness, which a finite run cannot refute. But a follower
-    that never catches up, or a cluster without a leader, is reported. None if unknown: a request was not supported, or
-    a step was rejected.
+    that never catches up, or a cluster without a leader, is reported. None if unknown: a request was not supported,
+    a step was rejected, or the time is over.
     """
     goal, leader = 0, ""
-    longest = max((state.last for state in run.states.values()), default=0)
-    for number in range(RECOVERY_ROUNDS + longest):
+    rounds = RECOVERY_ROUNDS + max((state.last for state in run.states.values()), default=0)
+    max_requests = run.requests + rounds * len(run.servers) * MEAN_REQUESTS_OF_A_ROUND
+    for number in range(rounds):
         for server in sorted(run.down):
             run.execute_at("restart", server)
         deliver_all(run)
-        if run.rejection is not None or any(do in run.unsupported for do in NEEDED_TO_RECOVER):
+        if run.rejection is not None or is_over() or any(do in run.unsupported for do in NEEDED_TO_RECOVER):
             return None
         if goal and all(run.states[server].commit >= goal for server in run.judge.members(leader)):
             return True
+        if run.requests >= max_requests:
+            break
         latest = max(state.term for state in run.states.values())
         leaders = [server for server in run.leaders if run.states[server].term == latest]
         if not leaders:
