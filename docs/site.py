@@ -6,12 +6,20 @@ from pathlib import Path
 from typing import Any
 
 import typer
+from mkdocs.structure.files import File
 
 from raftcheck.cli.main import main, program
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explore [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
+TEMPLATE = re.compile(r"\]\(\.\./(examples/[^)]+)\)")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
+
+
+def on_files(files: Any, config: Any) -> None:
+    """Add the templates of adapters, as text files that a browser shows."""
+    for path in TEMPLATE.findall(Path(config.docs_dir, "lockstep.md").read_text(encoding="utf-8")):
+        files.append(File.generated(config, f"{path}.txt", abs_src_path=str(Path(config.docs_dir).parent / path)))
 
 
 def on_post_build(config: Any) -> None:
@@ -31,6 +39,8 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
         case "stories.md":
             page.meta["hide"] = ["navigation", "toc"]
             return STORY.sub(lambda found: f"{FRAME.format(found[2])}\n\n{found[0].partition('```text')[0]}", markdown)
+        case "lockstep.md":
+            return TEMPLATE.sub(r"](\1.txt)", markdown)
         case "claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "python.md":
