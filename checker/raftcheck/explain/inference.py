@@ -5,6 +5,7 @@ state at the end must be the reported one, and an action must allow every sent m
 """
 
 from collections.abc import Iterator, Mapping
+from contextlib import suppress
 from typing import Any
 
 from raftcheck.explain import steps as msg
@@ -116,6 +117,9 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     for index in range(sequence.now.log.last + 1, log.last + 1):
         entry = log.entry(index)
         if entry.change is not None:
+            if sequence.now.commit_index < (committed := min(step.state.commit, index - 1)):
+                with suppress(Refused):  # the commit may also need the new configuration
+                    sequence.commit(committed)
             apply_changes(sequence, step)  # before a new one is appended
         sequence.append_entry(entry)
     while sequence.now.commit_index < step.state.commit:
