@@ -211,6 +211,8 @@ class StepJudge:
             self._matches.pop(step.server, None)
         term, matched = self._matches.get(step.server, (0, {}))
         matched = matched if term == now.current_term else {}
+        members = now.configuration  # a server that is removed and added again starts at 0
+        matched = {name: index for name, index in matched.items() if members.is_voter(name) or name in members.learners}
         for refusal in unexplained_counts(sequence, state, matched):
             self._note(step, refusal)
             known = dict(now.match_index)
