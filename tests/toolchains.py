@@ -1,4 +1,4 @@
-"""Programs in Go, Rust, Java and JavaScript that tests need, built from pinned versions into build/.
+"""Programs in Go, Rust, Java, JavaScript and Python that tests need, built from pinned versions into build/.
 
 A test is skipped where the toolchain is missing or the download fails. It fails if the build does.
 """
@@ -7,6 +7,8 @@ import fcntl
 import os
 import shutil
 import subprocess
+import sys
+import zlib
 from collections.abc import Sequence
 from functools import cache
 from pathlib import Path
@@ -59,6 +61,32 @@ def java_command(folder: Path, main_class: str) -> tuple[str, ...]:
     download = ["mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", f"-DoutputDirectory={into}"]
     build(folder, download, ["javac", "-cp", f"{into}/*", "-d", str(into), *map(str, folder.glob("*.java"))])
     return "java", "-cp", f"{into}:{into}/*", main_class
+
+
+def folder_for(pins: Path) -> Path:
+    """Return the folder for the packages that a file pins. Other versions get another folder."""
+    into = BUILD / f"{pins.parent.name}-{zlib.crc32(pins.read_bytes()):08x}"
+    into.mkdir(parents=True, exist_ok=True)
+    return into
+
+
+@cache
+def node_command(script: Path) -> tuple[str, ...]:
+    """Return the command that runs a script with the packages of the package-lock.json beside it."""
+    into = folder_for(script.with_name("package-lock.json"))
+    for name in ("package.json", "package-lock.json"):
+        shutil.copyfile(script.with_name(name), copy := into / f"{name}.{os.getpid()}")
+        copy.replace(into / name)  # atomic: another test may be installing
+    build(into, ["npm", "install", "--no-save", "--ignore-scripts", "--no-audit", "--no-fund"])
+    return "env", f"NODE_PATH={into / 'node_modules'}", "node", str(script)
+
+
+@cache
+def python_command(script: Path) -> tuple[str, ...]:
+    """Return the command that runs a script with the packages of the requirements.txt beside it."""
+    into = folder_for(pins := script.with_name("requirements.txt"))
+    build(into, [sys.executable, "-m", "pip", "install", "--quiet", "--no-deps", "--target", ".", "-r", str(pins)])
+    return "env", f"PYTHONPATH={into}", sys.executable, str(script)
 
 
 def etcd() -> Path:
