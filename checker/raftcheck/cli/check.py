@@ -1,6 +1,9 @@
 """`raftproof check`: explore every behaviour of a small cluster."""
 
+import os
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import nullcontext
+from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -11,15 +14,21 @@ from raftcheck.cli.bounds import with_bounds
 from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.cli.output import progress_on_stderr, require_folder, require_writable, write_file
 from raftcheck.cli.results import LABELS, report
-from raftcheck.explore import MODES, Mode, Progress, TooManyStatesError, explore, state_graph
+from raftcheck.explore import MODES, Mode, Progress, Result, TooManyStatesError, state_graph
+from raftcheck.explore.cells import Cell, Division
+from raftcheck.explore.limits import Limits, available_cores
 from raftcheck.model import Kind, ModelError, Network, Property, System
 from raftcheck.raft.bounds import Bounds
+from raftcheck.raft.cells import RaftCheck, code_of
 from raftcheck.raft.failures import availability
 from raftcheck.raft.properties import raft_properties
 from raftcheck.raft.rules import variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import dot, graphml
 from raftcheck.report.text import counted
+from raftcheck.tasks import LocalTasks, tasks_on
+
+MAX_CELLS = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
@@ -52,11 +61,16 @@ def check(
     only: o.OnlyOption = None,
     mode: ModeOption = None,
     symmetry: Annotated[bool, o.option("Explore states that differ only in the servers' names once.")] = True,
-    workers: Annotated[int | None, o.option("Number of threads; by default, one for each core.")] = None,
+    workers: Annotated[
+        int | None, o.option("Number of threads, or of cells at a time; by default, one for each core.")
+    ] = None,
     max_states: Annotated[int | None, o.option("Stop after this number of states.")] = None,
     max_depth: Annotated[int | None, o.option("Stop after this number of steps.")] = None,
     max_seconds: o.MaxSecondsOption = None,
-    max_memory: o.MaxMemoryOption = None,
+    max_memory: Annotated[str | None, o.option("Divide into cells to stay near this size, such as 8G.", "SIZE")] = None,
+    cells: Annotated[int | None, o.option("Divide into at least this many cells, if the bounds allow.", "N")] = None,
+    checkpoint: Annotated[Path | None, o.option("Save finished cells here, and skip those saved.", "DIR")] = None,
+    ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
     graph: GraphOption = None,
@@ -78,6 +92,7 @@ def check(
       raftproof check --servers 2 --terms 1 --mode exact --graph states.dot
       raftproof check --entries 1 --crashes 0 --compactions 1
       raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
+      raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cells
     """
     bounds = Bounds(**limits, candidates=o.candidates(candidates), cut=o.cut(cut))
     mutant = variant_name(mutant, rules)
@@ -89,17 +104,41 @@ def check(
     require_graph(graph, chosen_mode, graph_max_states)
     require_writable(json)
     require_folder(save, "--save")
-    memory = o.memory(max_memory)
+    stops = Limits(max_states, max_depth, max_seconds, o.memory(max_memory))
+    problem = CheckWithProgress(
+        bounds, mutant, tuple(p.name for p in properties), chosen_mode, symmetry, code_of(mutant)
+    )
     with progress_on_stderr("check") as progress:
         size = save_graph(graph, system, properties, symmetry, graph_max_states, progress) if graph else ""
-        result = explore(
-            system, properties, mode=chosen_mode, symmetry=symmetry, workers=workers, max_states=max_states,
-            max_depth=max_depth, max_seconds=max_seconds, max_memory=memory, progress=progress, bounds=bounds.to_dict(),
-        )  # fmt: skip
+        is_divided = bool(max_memory or checkpoint) or cells is not None or ray is not None
+        whole = None if is_divided else problem.explore((), workers=workers, progress=progress, **asdict(stops))
+    result = whole or explore_in_cells(problem, stops, workers, cells, checkpoint, ray)
     report(result, bounds, mutant, json, save)
     if graph and json != "-":
         typer.echo(f"\nThe state graph is in {graph}: {size}.")
     return EXIT_CODES[result.verdict]
+
+
+class CheckWithProgress(RaftCheck):
+    """A check whose cells report their progress from their own processes."""
+
+    def explore(self, cell: Cell, **options: Any) -> Result:
+        with progress_on_stderr(f"check ({self.name(cell)})", may_redraw=False) as progress:
+            return super().explore(cell, **{"progress": progress} | options)
+
+
+def explore_in_cells(
+    problem: RaftCheck, limits: Limits, workers: int | None, cells: int | None, checkpoint: Path | None, ray: str | None
+) -> Result:
+    for option, number in (("--cells", cells), ("--workers", workers)):
+        if number is not None and not 1 <= number <= MAX_CELLS:
+            raise ModelError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
+    require_folder(checkpoint, "--checkpoint")
+    with nullcontext(LocalTasks(workers or available_cores())) if ray is None else tasks_on(ray) as tasks:
+        if limits.max_memory is None and tasks.shares_memory:
+            limits = replace(limits, max_memory=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") * 3 // 4)
+        division = Division(problem, tasks, limits, checkpoint, lambda text: typer.echo(f"check: {text}", err=True))
+        return division.run(cells or (2 if checkpoint or ray else 1))
 
 
 def default_mode(bounds: Bounds) -> Mode:

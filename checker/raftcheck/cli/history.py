@@ -29,7 +29,7 @@ CONSISTENCY_HELP = (
     f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]"
 )
 
-WORST_FIRST = ("reject", "unreadable", "undecided", "accept")
+WORST_FIRST = ("reject", "unreadable", "undecided", "differs", "accept")
 
 FileReport = tuple[dict[str, Any], str]
 """The result for a file, as JSON and as text."""

@@ -2,17 +2,23 @@
 
 import shlex
 import sys
+from collections import Counter
+from collections.abc import Callable
 from contextlib import closing
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Annotated
 
 import typer
 
 from raftcheck.cli import options as o
+from raftcheck.cli.history import WORST_FIRST, report
 from raftcheck.cli.history import history as history
-from raftcheck.cli.history import report
 from raftcheck.cli.output import counter_on_stderr, require_writable, write_file
 from raftcheck.model import ModelError
+from raftcheck.oracle.judgement import Judgement
 from raftcheck.oracle.lockstep.adapter import RESPONSE_TIMEOUT_S, Adapter
 from raftcheck.oracle.lockstep.adapter_check import check_adapter
 from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
@@ -24,6 +30,7 @@ from raftcheck.oracle.trace.network import NETWORKS
 from raftcheck.pages.page import html
 from raftcheck.pages.recordings import schedule_page
 from raftcheck.raft.rules import variant_name, variant_options
+from raftcheck.tasks import tasks_on
 
 HELP = (
     "Judge another implementation: does its behaviour follow Raft?\n\n"
@@ -96,6 +103,8 @@ def lockstep(
         int | None, o.option("Number of runs, each with empty disks. By default, one for every 400 requests.")
     ] = None,
     seed: o.SeedOption = None,
+    seeds: Annotated[int, o.option("Repeat with the following seeds; report the worst answer.", "N")] = 1,
+    ray: o.RayOption = None,
     network: NetworkOption = None,
     max_seconds: o.MaxSecondsOption = None,
     answer_seconds: Annotated[
@@ -139,25 +148,47 @@ def lockstep(
     if check:
         with closing(Adapter(peer, answer_seconds)) as adapter:
             return report(check_adapter(adapter, named, allowed_rules(allow)), json)
-    with counter_on_stderr("judge lockstep", "requests") as progress:
-        judgement = judge_lockstep(
-            peer,
-            servers,
-            steps,
-            o.seed_of(seed),
-            runs=runs,
-            network=named,
-            max_seconds=max_seconds,
-            answer_seconds=answer_seconds,
-            save=save,
-            progress=progress,
-            allow=allowed_rules(allow),
-            strict=strict,
-            spares=spares,
-        )
+    judge = partial(
+        judge_lockstep, peer, servers, steps, runs=runs, network=named, max_seconds=max_seconds,
+        answer_seconds=answer_seconds, allow=allowed_rules(allow), strict=strict, spares=spares,
+    )  # fmt: skip
+    judgement = judge_seeds(judge, o.seed_of(seed), seeds, ray, save)
     if save and save.is_file() and "saved" in judgement.details:
         write_file(Path(f"{save}.html"), html(schedule_page(read_schedule(save))))
     return report(judgement, json)
+
+
+def judge_seeds(
+    judge: Callable[..., Judgement], first: int, count: int, ray: str | None, save: Path | None
+) -> Judgement:
+    """Judge one seed after another, up to the first rejection; return the first of the worst judgements."""
+    if count < 1:
+        raise ModelError(f"invalid --seeds {count}: expected at least 1")
+    answers, worst = Counter[str](), None
+    with counter_on_stderr("judge lockstep", "requests") as progress, tasks_on(ray) as tasks:
+        if count == 1 and not ray:
+            return judge(first, save=save, progress=progress)
+        for judgement, schedule in tasks.map(partial(with_schedule, judge), range(first, first + count)):
+            typer.echo(str(judgement).partition("\n")[0], err=True)
+            answers[judgement.answer] += 1
+            if worst is None or WORST_FIRST.index(judgement.answer) < WORST_FIRST.index(worst.answer):
+                worst, saved = judgement, schedule
+            if judgement.rejection:
+                break
+    assert worst is not None
+    details = {name: value for name, value in worst.details.items() if name != "saved"}
+    details["seeds"] = ", ".join(f"{number} {answer}" for answer, number in answers.items())
+    if save and saved:
+        write_file(save, saved)
+        details["saved"] = f"{save}; repeat it with --replay"
+    return replace(worst, details=details)
+
+
+def with_schedule(judge: Callable[..., Judgement], seed: int) -> tuple[Judgement, str]:
+    """Return a judgement, and the content of its saved schedule: a worker has another disk."""
+    with TemporaryDirectory() as folder:
+        file = Path(folder, "schedule.json")
+        return judge(seed, save=file), file.read_text(encoding="utf-8") if file.exists() else ""
 
 
 def peer_command(peer: str | None, rules: str | None) -> str:

@@ -84,8 +84,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if asked[:1] == ["serve"]:
             asked = import_module("raftcheck.cli.serve").translate_arguments(asked)
         code = program(asked)(args=asked, prog_name="raftproof", standalone_mode=False)
-    except ModelError as error:
-        return print_error(str(error))
+    except (ModelError, ChildProcessError) as error:  # the second: a task has lost its workers
+        print_error(str(error))
+        return USAGE_ERROR if isinstance(error, ModelError) else INCONCLUSIVE
     except KeyboardInterrupt:
         code = INTERRUPTED_BY_TYPER
     except BrokenPipeError:

@@ -1,5 +1,6 @@
 """`raftproof mutants`: check that the checker finds the known bugs, and reports no others."""
 
+import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -19,6 +20,7 @@ from raftcheck.raft.refinement import NAME, refused_at
 from raftcheck.raft.rules import variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import result_document
+from raftcheck.tasks import Tasks, tasks_on
 
 HARMLESS = "nothing: harmless"
 
@@ -59,6 +61,7 @@ def mutants(
     name: Annotated[list[str] | None, typer.Argument(metavar="NAME", help="Mutants; by default, all.")] = None,
     list_only: Annotated[bool, typer.Option("--list", help="Only list the mutants.")] = False,
     rules: o.RulesOption = None,
+    ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
 ) -> int:
@@ -78,8 +81,8 @@ def mutants(
         return 0
     require_writable(json)
     require_folder(save, "--save")
-    with progress_on_stderr("mutants") as progress:
-        rows = list(check_mutants(chosen, progress))
+    with progress_on_stderr("mutants") as progress, tasks_on(ray) as tasks:
+        rows = list(check_on_workers(chosen, tasks, progress) if ray else check_mutants(chosen, progress))
     documents = [document_of(row, save) for row in rows]
     write_document("mutants", {"rows": documents}, json)
     wrong = ", ".join(row.mutant.name for row in rows if row.is_decided and not row.is_as_expected)
@@ -106,11 +109,27 @@ def check_mutants(chosen: Sequence[Mutant], progress: Callable[[Progress], None]
             return
 
 
-def explore_mutant(mutant: Mutant, only: str | None, progress: Callable[[Progress], None] | None = None) -> Result:
+def check_on_workers(chosen: Sequence[Mutant], tasks: Tasks, progress: Callable[[Progress], None]) -> list[MutantRow]:
+    """Check the mutants in parallel. Explorations that find nothing take longest, so they begin first."""
+    wanted = [(m, only) for m in chosen for only in ((m.violates, NAME) if m.violates else (None,))]
+    wanted.sort(key=lambda task: bool(task[0].refused if task[1] == NAME else task[1]))
+    results, began = {}, time.monotonic()
+    for (mutant, only), result in zip(
+        wanted, tasks.map(lambda task: explore_mutant(*task, workers=1), wanted), strict=True
+    ):
+        results[mutant.name, only] = result
+        if len(results) % 10 == 0:
+            progress(Progress(0, 0, 0, 0, time.monotonic() - began, f"{len(results)} of {len(wanted)} explorations"))
+    return [MutantRow(m, results[m.name, m.violates], results[m.name, m.violates and NAME]) for m in chosen]
+
+
+def explore_mutant(
+    mutant: Mutant, only: str | None, progress: Callable[[Progress], None] | None = None, workers: int | None = None
+) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
     properties = (claim_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
-    return explore(system, properties, progress=progress, bounds=mutant.bounds.to_dict())
+    return explore(system, properties, workers=workers, progress=progress, bounds=mutant.bounds.to_dict())
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

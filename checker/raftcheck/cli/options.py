@@ -28,6 +28,9 @@ OnlyOption = Annotated[list[str] | None, option("Check only this property (repea
 SeedOption = Annotated[int | None, option("Seed of the random choices; by default, a new one.")]
 MaxSecondsOption = Annotated[float | None, option("Stop after this time.")]
 MaxMemoryOption = Annotated[str | None, option("Stop at this memory use, such as 500M.", "SIZE")]
+RayOption = Annotated[
+    str | None, option("Use a Ray cluster: HOST:PORT, auto, or local[:WORKERS] for a new one here.", "ADDRESS")
+]
 JsonOption = Annotated[str | None, option("Write the result as JSON to a file, or to stdout.", "FILE|-")]
 SaveOption = Annotated[
     Path | None, option("Folder for counterexamples: HTML, JSON for replay and explore, ITF, Mermaid.", "DIR")

@@ -115,11 +115,11 @@ def progress_line(progress: Progress) -> str:
 
 @contextmanager
 def progress_on_stderr(
-    title: str, line: Callable[[Progress], str] = progress_line
+    title: str, line: Callable[[Progress], str] = progress_line, may_redraw: bool = True
 ) -> Iterator[Callable[[Progress], None]]:
     """Show progress while the block runs: a live line on a terminal, otherwise a new line at intervals."""
     console, printed = Console(stderr=True), time.monotonic()
-    live = Live(console=console, transient=True, auto_refresh=False) if console.is_terminal else None
+    live = Live(console=console, transient=True, auto_refresh=False) if may_redraw and console.is_terminal else None
 
     def show(progress: Progress) -> None:
         nonlocal printed

@@ -14,6 +14,7 @@ from raftcheck.explore import Progress
 from raftcheck.model import ModelError
 from raftcheck.prove import Outcome, check_quorum_rule, check_weights, prove_quorums, prove_raft
 from raftcheck.prove.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_document, load_certificate
+from raftcheck.tasks import tasks_on
 
 SUBJECTS = ("all", "quorum", "raft")
 
@@ -42,6 +43,7 @@ def prove(
     write_certificate: Annotated[
         Path | None, o.option("Store the proofs of Raft's safety in this file.", "FILE")
     ] = None,
+    ray: o.RayOption = None,
     json: o.JsonOption = None,
 ) -> int:
     """Prove theorems for clusters of every size, or check a quorum rule.
@@ -76,8 +78,8 @@ def prove(
         raise ModelError(f"{given[0]} is about quorums alone: raftproof prove quorum {given[0]} ...")
     if rule is not None and (election_rule is not None or commit_rule is not None):
         raise ModelError("give --rule for both, or --election-rule and --commit-rule")
-    if what == "quorum" and (certificate or write_certificate):
-        raise ModelError("--certificate and --write-certificate are for the proof of raft alone")
+    if what == "quorum" and (certificate or write_certificate or ray):
+        raise ModelError("--ray, --certificate and --write-certificate are for the proof of raft alone")
     require_writable(json, write_certificate)
     if weights is not None:
         found = check_weights(o.weights(weights), rule, election_rule=election_rule, commit_rule=commit_rule)
@@ -87,7 +89,7 @@ def prove(
     else:
         outcomes = [] if what == "raft" else [*prove_quorums()]
         if what != "quorum":
-            outcomes += prove_safety(cold, certificate or BUILT_IN_CERTIFICATE, write_certificate)
+            outcomes += prove_safety(cold, certificate or BUILT_IN_CERTIFICATE, write_certificate, ray)
         report = report_of_theorems(what, outcomes)
     write_document("proof", report.document, json)
     if json != "-":
@@ -95,16 +97,16 @@ def prove(
     return EXIT_CODES[report.verdict]
 
 
-def prove_safety(cold: bool, certificate: Path, write_certificate: Path | None) -> tuple[Outcome, ...]:
+def prove_safety(cold: bool, certificate: Path, write_certificate: Path | None, ray: str | None) -> tuple[Outcome, ...]:
     """Prove Raft's safety, with the stored proofs unless `cold`; store the proofs if a file is given for them."""
     known = {} if cold else load_certificate(certificate)
     started = time.monotonic()
-    with progress_on_stderr("prove", proofs_line) as show:
+    with progress_on_stderr("prove", proofs_line) as show, tasks_on(ray) as tasks:
 
         def progress(done: int, count: int, obligation: str) -> None:
             show(Progress(done, count, 0, 0, time.monotonic() - started))
 
-        proof = prove_raft(known, progress=progress)
+        proof = prove_raft(known, progress=progress, tasks=tasks if ray else None)
         if write_certificate:
             show(Progress(0, 0, 0, 0, 0.0, note="minimizing the proofs before they are stored"))
             write_file(write_certificate, json_text(certificate_document(proof.certificate())))

@@ -1,5 +1,9 @@
 """`raftproof simulate`: random walks of clusters that are too large to explore."""
 
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from itertools import accumulate
 from pathlib import Path
 from typing import Annotated, Any
 
@@ -9,13 +13,17 @@ from raftcheck.cli.check import chosen
 from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.cli.output import json_lines, progress_on_stderr, require_folder, require_writable, write_file
 from raftcheck.cli.results import report
-from raftcheck.explore import Progress
+from raftcheck.explore import Progress, Simulation
 from raftcheck.explore import simulate as walk
+from raftcheck.explore.limits import Limits, Watch
+from raftcheck.explore.simulate import joined, refuse_unless_valid, seed_of_walk
+from raftcheck.model import ModelError
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.properties import raft_properties
 from raftcheck.raft.rules import variant_name, variant_named, variant_text
 from raftcheck.raft.simulation import RATES, SHARES, Recorder, budgets, figures
 from raftcheck.raft.system import raft_system
+from raftcheck.tasks import tasks_on
 from raftcheck.version import __version__
 
 DEFAULT_TOTAL_STEPS = 50_000
@@ -31,6 +39,7 @@ def simulate(
     steps: Annotated[int, o.option("Maximum number of steps in a walk.")] = 1_000,
     walks: Annotated[int | None, o.option("Number of walks; by default, enough for 50,000 steps.")] = None,
     max_seconds: o.MaxSecondsOption = None,
+    ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
     trace: Annotated[Path | None, o.option("Write the first walk as a trace (docs/traces.md).", "FILE")] = None,
@@ -61,16 +70,35 @@ def simulate(
     seed = o.seed_of(seed)
     source = f"raftproof {__version__} simulate, seed {seed}" + variant_text(mutant)
     recorder = Recorder(bounds, variant, source) if trace else None
-    with progress_on_stderr("simulate", progress_line) as progress:
-        result = walk(
-            raft_system(bounds, variant), properties, seed=seed, steps=steps, rates=RATES, measure=figures,
-            walks=max(1, DEFAULT_TOTAL_STEPS // max(steps, 1)) if walks is None else walks, max_seconds=max_seconds,
-            progress=progress, bounds=bounds.to_dict(), record=recorder,
-        )  # fmt: skip
+    walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1)) if walks is None else walks
+    refuse_unless_valid(properties, seed, steps, walks)
+    if ray and trace:
+        raise ModelError("--trace cannot be combined with --ray")
+    run = partial(simulate_raft, bounds, mutant, only, steps=steps, max_seconds=max_seconds)
+    with progress_on_stderr("simulate", progress_line) as progress, tasks_on(ray) as tasks:
+        if ray:
+            results = tasks.map(partial(run, walks=1), (seed_of_walk(seed, number) for number in range(walks)))
+            result = collected(results, walks, Watch(Limits(max_seconds=max_seconds), progress))
+        else:
+            result = run(seed, walks=walks, progress=progress, record=recorder)
     if recorder and trace:
         write_file(trace, json_lines(recorder.lines))
     report(result, bounds, mutant, json, save)
     return EXIT_CODES[result.verdict]
+
+
+def simulate_raft(bounds: Bounds, variant: str | None, only: list[str] | None, seed: int, **options: Any) -> Simulation:
+    system, properties = raft_system(bounds, variant_named(variant)), chosen(raft_properties(bounds), only)
+    return walk(system, properties, seed=seed, rates=RATES, measure=figures, bounds=bounds.to_dict(), **options)
+
+
+def collected(results: Iterator[Simulation], walks: int, watch: Watch) -> Simulation:
+    """Join single walks in their order, up to the first violation."""
+    for result in accumulate(results, joined):
+        limit = watch.limit_reached(result.steps, result.changes, 0, walks - result.walks)
+        if limit or result.verdict != "not violated":
+            break
+    return replace(result, limit=result.limit or limit, seconds=watch.seconds)
 
 
 def progress_line(progress: Progress) -> str:

@@ -30,6 +30,7 @@ def torture(
     ] = None,
     faults: Annotated[int | None, o.option("With --simulated: use only this many faults of the schedule.")] = None,
     keep: Annotated[Path | None, o.option("Folder for the files of a run with findings.", "DIR")] = None,
+    ray: o.RayOption = None,
     json: o.JsonOption = None,
 ) -> int:
     """Run clusters under faults, and judge their behaviour.
@@ -72,4 +73,4 @@ def torture(
     from raftcheck.cli.torture_runs import torture_and_report  # needs the extra `server`
 
     mutant = variant_name(mutant, rules)
-    return torture_and_report(seconds, o.seed_of(seed), servers, simulated, mutant, runs, faults, keep, json)
+    return torture_and_report(seconds, o.seed_of(seed), servers, simulated, mutant, runs, faults, keep, ray, json)

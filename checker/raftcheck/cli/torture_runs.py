@@ -6,8 +6,9 @@ import sys
 import time
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import count
+from itertools import count, islice
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import typer
 
@@ -16,6 +17,7 @@ from raftcheck.cli.output import progress_on_stderr, require_folder, temporary_f
 from raftcheck.explore import Progress
 from raftcheck.model import ModelError
 from raftcheck.raft.rules import variant_text
+from raftcheck.tasks import Tasks, tasks_on
 from raftcheck.torture.mutants import MUTANTS, mutant_named
 from raftcheck.torture.report import document_of, text_of, verdict_of
 from raftcheck.torture.runs import Plan, TortureRun, torture, with_fewest_faults
@@ -31,6 +33,7 @@ def torture_and_report(
     runs: int | None,
     faults: int | None,
     keep: Path | None,
+    ray: str | None,
     json: str | None,
 ) -> int:
     if mutant == "list":
@@ -39,13 +42,16 @@ def torture_and_report(
         return 0
     broken = mutant_named(mutant) if mutant else None
     if not simulated:
+        if ray:
+            raise ModelError("--ray needs --simulated")
         if broken and broken.build.disk is not VirtualDisk:
             raise ModelError(f"{mutant} has a broken virtual disk: give --simulated")
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
     plan = Plan(seed, servers, broken, None if simulated else seconds, faults)
     started = time.monotonic()
-    done = list(all_runs(plan, runs, seconds, keep))
+    with tasks_on(ray) as tasks:
+        done = list(all_runs(plan, runs, seconds, keep, tasks if ray else None))
     spent = time.monotonic() - started
     what = f"{servers} servers, {'simulated' if simulated else 'real processes'}"
     what += variant_text(mutant)
@@ -55,23 +61,31 @@ def torture_and_report(
     return EXIT_CODES[verdict_of(done)]
 
 
-def all_runs(plan: Plan, runs: int | None, seconds: float, keep: Path | None) -> Iterator[TortureRun]:
+def all_runs(
+    plan: Plan, runs: int | None, seconds: float, keep: Path | None, tasks: Tasks | None
+) -> Iterator[TortureRun]:
     """Yield runs with this seed and the next ones, up to the limit, or up to the first with findings."""
     started = time.monotonic()
 
     def line(progress: Progress) -> str:
         return f"{progress.states:,} runs, the last with seed {progress.depth}, {progress.seconds:.0f} s"
 
+    plans = (replace(plan, seed=seed) for seed in islice(count(plan.seed), runs))
+    done = tasks.map(run_without_files, plans) if tasks else (run_in_new_folder(each, keep) for each in plans)
     with progress_on_stderr("torture", line) as progress:
-        for number in range(runs) if runs is not None else count():
-            if runs is None and number and time.monotonic() - started >= seconds:
-                return
-            seed = plan.seed + number
-            run = run_in_new_folder(replace(plan, seed=seed), keep)
-            progress(Progress(number + 1, sum(run.operations.values()), seed, 0, time.monotonic() - started))
+        for number, run in enumerate(done, 1):
+            progress(Progress(number, sum(run.operations.values()), run.seed, 0, time.monotonic() - started))
+            if tasks and run.findings:  # again here, for its files
+                again = run_in_new_folder(replace(plan, seed=run.seed), keep)
+                run = again if again.findings else run
             yield run
-            if run.findings:
+            if run.findings or (runs is None and time.monotonic() - started >= seconds):
                 return
+
+
+def run_without_files(plan: Plan) -> TortureRun:
+    with TemporaryDirectory() as folder:
+        return torture(plan, Path(folder), max_findings=1)
 
 
 def run_in_new_folder(plan: Plan, keep: Path | None) -> TortureRun:

@@ -3,6 +3,7 @@
 import gc
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
 from raftcheck.explore.determinism import verify_deterministic
@@ -37,6 +38,7 @@ def explore(
     workers: int | None = None,
     progress: Callable[[Progress], None] | None = None,
     bounds: dict[str, Any] | None = None,
+    fingerprints: bool = False,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
@@ -51,7 +53,7 @@ def explore(
     only in process names are explored once.
 
     For the limits, see `raftcheck.explore.limits`. `progress` is called a few times a second. `bounds` describes the
-    model's own limits; it is copied to the result.
+    model's own limits; it is copied to the result. For `fingerprints`, see `Result`.
 
     Raises ModelError for invalid arguments, and for a model that is not deterministic (see
     `raftcheck.explore.determinism`). Ctrl-C and lack of memory end the exploration with the verdict "inconclusive" and
@@ -78,7 +80,10 @@ def explore(
             search.watch.continue_from(watch)
             gc.collect()  # the tables of the first search
             _run(search)
-    return _result(search, mode, bounds or {})
+    result = _result(search, mode, bounds or {})
+    if fingerprints and result.complete and hasattr(search, "combinations"):
+        return replace(result, fingerprints=search.combinations.fingerprints())
+    return result
 
 
 def _new_search(
@@ -155,7 +160,7 @@ def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
     complete = search.visited_all and search.limit is None
     properties = search.monitor.results(found.violated if found else None, complete)
     return Result(
-        verdict=_verdict(found, complete, properties),
+        verdict=verdict_of(found, complete, properties),
         mode=mode,
         complete=complete,
         limit=search.limit,
@@ -178,7 +183,7 @@ def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
     )
 
 
-def _verdict(found: Counterexample | None, complete: bool, properties: tuple[PropertyResult, ...]) -> Verdict:
+def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[PropertyResult, ...]) -> Verdict:
     if found:
         return "violated"
     if not complete:

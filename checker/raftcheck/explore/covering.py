@@ -13,7 +13,7 @@ import numpy as np
 from raftcheck.explore.columns import Array, Column, questions, resized, waiting, with_room
 from raftcheck.explore.kernels import covering as kernels
 from raftcheck.explore.kernels.covering import SHARDS
-from raftcheck.explore.kernels.rows import WORD
+from raftcheck.explore.kernels.rows import EMPTY, WORD, fill_slots
 from raftcheck.explore.kernels.tables import Questions
 from raftcheck.explore.limits import LimitError
 from raftcheck.explore.relevance import Effects, Relevance
@@ -55,9 +55,9 @@ class Antichains:
     """
 
     def __init__(self, processes: int, words: int, afford: Callable[[int], None]) -> None:
-        self._processes, self._words, self._afford = processes, words, afford
+        self._processes, self._afford = processes, afford
         self._heads: Array = np.full(64, kernels.NOBODY, np.int32)
-        self._counts = np.zeros(2, np.int64)
+        self._counts = np.zeros(3, np.int64)
         self._told = 0
         self.columns = {
             name: np.zeros(64, dtype)
@@ -70,7 +70,9 @@ class Antichains:
                 ("covered", np.uint8),
             )
         }
-        self._networks = {name: np.zeros((64, processes * words), np.uint64) for name in ("networks", "closures")}
+        self.columns |= {name: np.zeros((64, processes), np.int32) for name in ("networks", "closures")}
+        self._inboxes: Array = np.zeros((64, words), np.uint64)
+        self._slots: Array = np.full(128, EMPTY, np.int32)
         self._work = scratch(processes, words)
 
     def __len__(self) -> int:
@@ -82,12 +84,15 @@ class Antichains:
         return int(self._counts[0] - self._counts[1])
 
     def arrays(self) -> kernels.Kept:
-        return kernels.Kept(heads=self._heads, counts=self._counts, **self.columns, **self._networks)
+        return kernels.Kept(
+            heads=self._heads, counts=self._counts, inboxes=self._inboxes, slots=self._slots, **self.columns
+        )
 
     def since(self, first: int) -> tuple[Array, Array]:
         """Return the uncovered states from `first` on, and their numbers of messages in flight."""
         states = first + np.flatnonzero(self.columns["covered"][first : len(self)] == 0)
-        return states, np.bitwise_count(self._networks["closures"][states]).sum(axis=1)
+        sizes = np.bitwise_count(self._inboxes[: self._counts[2]]).sum(axis=1)
+        return states, sizes[self.columns["closures"][states]].sum(axis=1)
 
     def is_covered(self, states: Array) -> Array:
         covered: Array = self.columns["covered"][states] != 0
@@ -113,26 +118,27 @@ class Antichains:
                 self._grow()
 
     def _grow(self) -> None:
-        have = len(self.columns["steps"])
-        room = int(have * GROWTH)
-        arrays = (*self.columns.values(), *self._networks.values())
-        self._afford(sum(array.nbytes for array in arrays) // have * (room - have))
+        if len(self) < len(self.columns["steps"]):
+            self._resize_inboxes(int(len(self._inboxes) * GROWTH), self._inboxes.shape[1])
+            return
+        self._afford(int(sum(column.nbytes for column in self.columns.values()) * (GROWTH - 1)))
         for column in self.columns.values():
-            column.resize(room, refcheck=False)
-        for networks in self._networks.values():
-            networks.resize((room, networks.shape[1]), refcheck=False)
+            column.resize((int(len(column) * GROWTH), *column.shape[1:]), refcheck=False)
+
+    def _resize_inboxes(self, rows: int, words: int) -> None:
+        self._afford(rows * words * self._inboxes.itemsize)
+        self._inboxes, self._slots = resized(self._inboxes, (rows, words)), np.full(2 * rows, EMPTY, np.int32)
+        fill_slots(self._inboxes, self._slots, int(self._counts[2]))
 
     def widen(self, words: int) -> None:
-        for name, networks in self._networks.items():
-            self._networks[name] = widened(networks, self._processes, words)
-        self._words = words
+        self._resize_inboxes(len(self._inboxes), words)
         self._work = scratch(self._processes, words)
 
 
 def widened(networks: Array, processes: int, words: int) -> Array:
     rows = len(networks)
     wide = resized(networks.reshape(rows, processes, -1), (rows, processes, words))
-    return wide.reshape(rows, -1).copy()  # an array must own its data to grow in place
+    return wide.reshape(rows, -1)
 
 
 def scratch(processes: int, words: int) -> kernels.Work:
@@ -266,7 +272,8 @@ class CoveringSearch(CompiledSearch):
         model = self._model()
 
         def expand(chunk: Chunk, output: kernels.Output) -> None:
-            kernels.expand(self._shards[chunk.shard].arrays(), chunk.shard, chunk.states, model, output)
+            network = np.zeros(self._processes * self._words, np.uint64)
+            kernels.expand(self._shards[chunk.shard].arrays(), chunk.shard, chunk.states, model, output, network)
 
         return expand
 
@@ -373,7 +380,7 @@ class CoveringSearch(CompiledSearch):
         events: list[Event] = []
         names = self.symmetry.permutations[0]
         for place in reversed(places):
-            pid, _, input, _ = self.tables.steps[place.step]
+            pid, _, input, _ = self.tables.executed(place.step)
             events = self._followed_by(events, Event(pid, input), names)
             names = compose(names, inverse(self.symmetry.permutations[place.renaming]))
         return events, names

@@ -394,7 +394,7 @@ def possible_notices(tables: Tables) -> tuple[Array, Array]:
 
 def graph_of(tables: Tables, possible: Array, renamed_notices: Array) -> kernels.Graph:
     """Return the steps between nodes that were taken, under every renaming."""
-    count = len(tables.steps)
+    count = tables.befores.count
     steps, befores = tables.step_rows.array[:count], tables.befores.array[:count]
     chosen = (steps[:, JUDGED] != 0) & (steps[:, AFTER] != befores)
     steps, befores = steps[chosen], befores[chosen]

@@ -113,6 +113,10 @@ class Result:
       even if all messages are lost there.
     - `stuck`: visited states in which no process can do anything; None in mode "merging", or if not `complete`.
     - `warning`: a likely mistake in the model.
+    - `cells`: parts that were explored separately. With several, the numbers of states and transitions are sums, in
+      which shared ones count repeatedly, and `peak_memory` is that of the largest.
+    - `fingerprints`: on request, a hash and the number of renamings of each combination, 8 bytes each. They serve to
+      count `local_tuples` over cells; no verdict depends on them.
     """
 
     verdict: Verdict
@@ -135,6 +139,8 @@ class Result:
     bounds: dict[str, Any] = field(default_factory=dict)
     stuck: int | None = None
     warning: str | None = None
+    cells: int = 1
+    fingerprints: bytes = field(default=b"", repr=False)
 
 
 class VerificationError(AssertionError):

@@ -3,8 +3,11 @@
 from collections.abc import Callable, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
+from functools import reduce
+from hashlib import blake2b
 from typing import Any, NamedTuple, TypeVar
 
+import msgspec
 import numpy as np
 
 from raftcheck.explore.columns import Array, IntegerMap, waiting
@@ -82,6 +85,21 @@ class Combinations:
     def ties(self) -> Array:
         """For each combination, the number of renamings that do not change it."""
         return self._ties[: len(self)]
+
+    def fingerprints(self) -> bytes:
+        """Return a hash of each combination, equal in all processes and for all its renamings, and their number."""
+        encode, tables = msgspec.msgpack.Encoder(order="deterministic", enc_hook=repr).encode, self._tables
+        nodes, ghosts = (
+            np.frombuffer(b"".join(blake2b(encode(value), digest_size=8).digest() for value in each.values), "<u8")
+            for each in (tables.nodes, tables.ghosts)
+        )
+        renamings = len(self._symmetry.permutations)
+        hashes = (
+            nodes[tables.renamed_nodes.array[self.rows[:, :-1], renaming]].sum(axis=1)
+            + ghosts[tables.renamed_ghosts.array[self.rows[:, -1], renaming]]
+            for renaming in range(renamings)
+        )
+        return np.stack([reduce(np.minimum, hashes), (renamings // self.ties).astype("<u8")], axis=1).tobytes()
 
     def number(self, row: Sequence[int]) -> int:
         """Return the number of the least renaming of a combination."""

@@ -64,6 +64,8 @@ class Semantics:
         self.cached_inputs: dict[tuple[int, Value], tuple[Value, ...]] = {}
         self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
         self.cached_moves: dict[tuple[int, Value, Value, Value], Move | None] = {}
+        self._states: dict[Value, Value] = {}  # many steps have equal results, which are stored once
+        self._sends: dict[Value, tuple[Send, ...]] = {}
         self._numbers: dict[Envelope, int] = {}
         self._initial: GlobalState | None = None
 
@@ -160,9 +162,16 @@ class Semantics:
     def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
         """Return the step of a process, None for a disabled input, or the exception it raised."""
         key = (self._same_process[pid], before, input)
-        if key not in self.cached_steps:
-            self.cached_steps[key] = execute_step(self.system.processes[pid], before, input)
-        return self.cached_steps[key]
+        try:
+            return self.cached_steps[key]
+        except KeyError:
+            pass
+        step = execute_step(self.system.processes[pid], before, input)
+        if isinstance(step, Step) and self._max_cached == math.inf:
+            state = before if step.state is before else self._states.setdefault(step.state, step.state)
+            step = Step(state, self._sends.setdefault(step.sends, step.sends), step.outputs)
+        self.cached_steps[key] = step
+        return step
 
     def inputs(self, pid: int, local: Value) -> tuple[Value, ...]:
         key = (self._same_process[pid], local)

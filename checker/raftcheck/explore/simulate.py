@@ -2,7 +2,7 @@
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
@@ -133,6 +133,27 @@ def simulate(
         simulator.verify_deterministic()
         raise
     return simulator.result(seed, steps, watch.seconds, bounds or {})
+
+
+def joined(earlier: Simulation, later: Simulation) -> Simulation:
+    """Return the result of two simulations as one; the earlier has found no violation."""
+    met, figures = {checked.name: checked.walks for checked in earlier.properties}, dict(earlier.figures)
+    for name, (total, greatest) in later.figures.items():
+        before = figures.get(name, Figure(0, 0))
+        figures[name] = Figure(before.total + total, max(before.greatest, greatest))
+    sums = {
+        name: getattr(earlier, name) + getattr(later, name) for name in ("walks", "ended_early", "steps", "changes")
+    }
+    return replace(
+        later,
+        **sums,
+        seed=earlier.seed,
+        walk=later.walk and earlier.walks + later.walk,
+        figures=figures,
+        properties=tuple(
+            replace(p, status="met", walks=p.walks + met[p.name]) if met.get(p.name) else p for p in later.properties
+        ),
+    )
 
 
 def refuse_unless_valid(properties: Sequence[Property], seed: int, steps: int, walks: int) -> None:

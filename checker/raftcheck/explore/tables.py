@@ -5,6 +5,7 @@ every step is also executed under renamings. If the results differ, the model is
 """
 
 from collections.abc import Callable, Iterable
+from functools import cache
 from typing import NamedTuple, NoReturn
 
 import numpy as np
@@ -57,9 +58,9 @@ class Tables:
         self.ghosts: Interner[Value] = Interner()
         self.messages: Interner[Envelope] = Interner()
         self.notices: Interner[Value] = Interner()
-        self.steps: list[Executed] = []
-        self._renamed_steps: list[list[Executed]] = []
+        self._inputs: list[Value] = []
         self._examples: list[int] = []
+        self._probes, self._renamed_input = [0, *symmetry.step_probes], cache(symmetry.value)
         self._renamings = len(symmetry.permutations)
         self._step_numbers: dict[tuple[int, Value], int] = {}
         self._scenario = semantics.system.scenario
@@ -104,6 +105,15 @@ class Tables:
             self.renamed_ghosts.array,
             np.array(self.symmetry.permutations, np.int32),
         )
+
+    def executed(self, number: int, renaming: int = 0) -> Executed:
+        """Return a step, or its renaming. Only `semantics` stores the results of steps."""
+        return self._execute(self.befores.array[number], self._inputs[number], renaming)
+
+    def _execute(self, node: int, input: Value, renaming: int) -> Executed:
+        pid, before = self.nodes.values[self.renamed_nodes.array[node, renaming]]
+        given = self._renamed_input(input, self.symmetry.permutations[renaming]) if renaming else input
+        return Executed(pid, before, given, self.semantics.step(pid, before, given))  # type: ignore[arg-type]
 
     # Numbers
 
@@ -209,7 +219,7 @@ class Tables:
         _, sender, content = self.messages.values[message]
         step = self.step(node, Deliver(sender, content))
         if step != kernels.DISABLED and self.semantics.system.network is Network.LOSSY_DUPLICATING:
-            _, before, _, done = self.steps[step]
+            _, before, _, done = self.executed(step)
             if done.state == before and not done.sends and self.step_rows.array[step, kernels.NOTICE] < 0:
                 self._judge(step)
                 step = kernels.DISABLED
@@ -223,7 +233,7 @@ class Tables:
             renamed = self.ghosts.values[self.renamed_ghosts.array[ghost, renaming]]
             expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[renaming])
             if self._ghost_of(renamed, example, probe) != expected:
-                self._refuse_scenario(self.steps[example])
+                self._refuse_scenario(self.executed(example))
         self.ghost_after.add(key, FORBIDDEN if after is None else self.ghost(after))
         self.ghosts_that_change += after not in (None, self.ghosts.values[ghost])
 
@@ -233,7 +243,7 @@ class Tables:
         if isinstance(self._scenario, NoticingScenario):
             notice = self._noticed[number][probe]
             return ghost if notice is None else ghost_after(self._scenario.update(ghost, notice))
-        return ghost_after(self._scenario.observe(ghost, *self._renamed_steps[number][probe]))
+        return ghost_after(self._scenario.observe(ghost, *self.executed(number, self._probes[probe])))
 
     def _refuse_scenario(self, executed: Executed) -> NoReturn:
         self.symmetry.refuse(f"the scenario tells process {executed.pid} from others after {executed.input!r}")
@@ -243,8 +253,8 @@ class Tables:
 
         The state after the step is numbered only now, so states behind forbidden steps never get numbers.
         """
-        executed = self.steps[number]
-        for pid, before, input, step in self._renamed_steps[number]:
+        executed = self.executed(number)
+        for pid, before, input, step in (executed, *(self.executed(number, probe) for probe in self._probes[1:])):
             broken = self.monitor.broken_by_step(pid, before, input, step, self.depth)
             if broken is not None:
                 raise BrokenStepError(broken, self.node(executed.pid, executed.before), executed.input)
@@ -266,7 +276,7 @@ class Tables:
             if isinstance(step, Exception):
                 raise BrokenStepError(RAISED, node, input)
             renamed = [self._renamed(node, input, step, renaming) for renaming in self.symmetry.step_probes]
-            self._step_numbers[key] = kernels.DISABLED if step is None else len(self.steps)
+            self._step_numbers[key] = kernels.DISABLED if step is None else len(self._inputs)
             if step is not None:
                 self._add_step(node, [Executed(pid, before, input, step), *renamed])
         return self._step_numbers[key]
@@ -274,24 +284,21 @@ class Tables:
     def _renamed(self, node: int, input: Value, step: Step | None, renaming: int) -> Executed:
         """Execute a renamed step. Raises ModelError if the result is not the renamed one."""
         names = self.symmetry.permutations[renaming]
-        pid, before = self.nodes.values[self.renamed_nodes.array[node, renaming]]
-        given = self.symmetry.value(input, names)
-        renamed = self.semantics.step(pid, before, given)
-        if isinstance(renamed, Exception) or not self.symmetry.is_renamed(step, names, renamed):
+        renamed = self._execute(node, input, renaming)
+        if isinstance(renamed.step, Exception) or not self.symmetry.is_renamed(step, names, renamed.step):
             first, state = self.nodes.values[node]
             self.symmetry.refuse(f"process {first} in {state!r} does with {input!r} other than its renamings")
-        return Executed(pid, before, given, renamed)  # type: ignore[arg-type]
+        return renamed
 
     def _add_step(self, node: int, named: list[Executed]) -> None:
         for pid, _, _, step in named:
             self.semantics.envelopes(pid, step.sends)  # raises for an unknown receiver
-        self.steps.append(named[0])
-        self._renamed_steps.append(named)
+        self._inputs.append(named[0].input)
         self.befores.append(node)
-        notice = -1 if self._scenario is None else self._notice_of(len(self.steps) - 1)
+        notice = -1 if self._scenario is None else self._notice_of(len(self._inputs) - 1, named)
         self.step_rows.append((kernels.UNKNOWN, notice, False, 0, 0, named[0].pid))
 
-    def _notice_of(self, number: int) -> int:
+    def _notice_of(self, number: int, named: list[Executed]) -> int:
         """Return the number of the scenario's notice of a step, -1 if it has none.
 
         If a scenario does not define notices, every step has its own. Steps with the same notice must also share one
@@ -300,14 +307,14 @@ class Tables:
         if not isinstance(self._scenario, NoticingScenario):
             self._examples.append(number)
             return self.notices.number(number)
-        noticed = [self._scenario.notice(*executed) for executed in self._renamed_steps[number]]
+        noticed = [self._scenario.notice(*executed) for executed in named]
         notice = -1 if noticed[0] is None else self.notices.number(noticed[0])
         if notice == len(self._examples):
             self._examples.append(number)
             self._noticed[number] = noticed
         expected = [None] * len(noticed) if notice < 0 else self._noticed[self._examples[notice]]
         if noticed != expected:
-            self._refuse_scenario(self.steps[number])
+            self._refuse_scenario(named[0])
         return notice
 
     def calls(self) -> Answers:
@@ -316,7 +323,7 @@ class Tables:
         is_entry = self.ghost_after.keys >= 0
         observations = []
         for key, after in zip(self.ghost_after.keys[is_entry], self.ghost_after.values[is_entry], strict=True):
-            executed = self.steps[self._examples[int(key) & 0xFFFFFFFF]]
+            executed = self.executed(self._examples[int(key) & 0xFFFFFFFF])
             ghost = None if after == FORBIDDEN else self.ghosts.values[after]
             observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, ghost))
         return Answers(
@@ -364,7 +371,7 @@ class Tables:
         for notice in limited:
             assert isinstance(self._scenario, NoticingScenario)
             example = self._examples[notice]
-            _, _, input, step = self.steps[example]
+            _, _, input, step = self.executed(example)
             result[notice, 0] = notice
             for renaming in range(1, self._renamings):
                 renamed = self._renamed(int(self.befores.array[example]), input, step, renaming)

@@ -14,7 +14,7 @@ SCHEMA = "raftproof/1"
 
 EXPLORATION_FIELDS: tuple[str, ...] = (
     "complete", "limit", "bounds", "mode", "symmetry", "loses_messages", "states", "transitions", "depth",
-    "local_states", "local_transitions", "local_tuples", "peak_memory", "stuck", "warning",
+    "local_states", "local_transitions", "local_tuples", "peak_memory", "stuck", "warning", "cells",
 )  # fmt: skip
 SIMULATION_FIELDS: tuple[str, ...] = (
     "limit", "bounds", "seed", "steps_per_walk", "walks", "ended_early", "steps", "changes", "peak_memory", "walk",

@@ -52,6 +52,8 @@ def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
         yield f"  warning   {result.warning}"
     if bounds:
         yield f"  bounds    {bounds}"
+    if result.cells > 1:
+        yield f"  cells     {result.cells:,}; states and steps are sums, the memory is that of the largest"
     symmetry = ", symmetric ones once" if result.symmetry else ""
     yield f"  explored  {result.states:,} states ({result.mode} mode{symmetry}), {result.transitions:,} transitions,"
     renamed = f"; {result.all_states:,} states with their renamings" if result.symmetry and result.all_states else ""

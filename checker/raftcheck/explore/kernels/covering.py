@@ -2,7 +2,8 @@
 
 A network is a row of bits: first the messages to process 0, then those to process 1, and so on, with the same number of
 words for each process. A kept state has two rows: a minimal set of messages in flight, and its *closure*, which also
-contains every irrelevant message (`kernels.relevance`).
+contains every irrelevant message (`kernels.relevance`). The part of a row for one process is an *inbox*. Few inboxes
+are distinct, so kept states store their numbers.
 """
 
 from typing import NamedTuple
@@ -10,7 +11,7 @@ from typing import NamedTuple
 import numpy as np
 
 from raftcheck.explore.kernels.compiled import kernel, part
-from raftcheck.explore.kernels.rows import EMPTY, WORD, add_bit, get, has_bit, is_subset, lowest_bit
+from raftcheck.explore.kernels.rows import EMPTY, WORD, add_bit, get, has_bit, hash_of, lowest_bit, put_row
 from raftcheck.explore.kernels.tables import *
 
 NOBODY = -1
@@ -52,13 +53,15 @@ class Model(NamedTuple):
 
 
 class Kept(NamedTuple):
-    """The kept states of one shard. `counts`: states ever kept, states covered now."""
+    """The kept states of one shard. `counts`: states ever kept, states covered now, inboxes."""
 
     heads: np.ndarray  # combination // SHARDS -> its newest kept state, NOBODY
     nexts: np.ndarray  # kept state -> the previous one of the same combination, NOBODY
     combinations: np.ndarray
-    networks: np.ndarray
+    networks: np.ndarray  # kept state, pid -> inbox
     closures: np.ndarray
+    inboxes: np.ndarray
+    slots: np.ndarray  # hash table of the inboxes
     parents: np.ndarray  # shard << 40 | kept state before the step
     steps: np.ndarray  # the step that led here
     renamings: np.ndarray  # the renaming after the step
@@ -93,13 +96,16 @@ def words_of(model, row):
 
 
 @kernel
-def expand(kept, shard, todo, model, output):
-    """Write the successors of the kept states in `todo`, except for steps that only send."""
+def expand(kept, shard, todo, model, output, network):
+    """Write the successors of the kept states in `todo`, except for steps that only send. `network` is scratch."""
     output.counts[:] = 0
     output.questions.counts[:] = 0
     for number in todo:
         rows, transitions = output.counts[0], output.counts[1]
-        if not expand_one(kept, shard, number, model, output):
+        words = kept.inboxes.shape[1]
+        for pid in range(kept.networks.shape[1]):
+            copy(kept.inboxes[kept.networks[number, pid]], network[pid * words : (pid + 1) * words])
+        if not expand_one(kept, shard, number, network, model, output):
             output.counts[0], output.counts[1] = rows, transitions
             wait(output.questions, number)
         if output.counts[2]:
@@ -107,9 +113,9 @@ def expand(kept, shard, todo, model, output):
 
 
 @kernel
-def expand_one(kept, shard, number, model, output):
+def expand_one(kept, shard, number, network, model, output):
     """Expand one kept state; return False if an answer is missing."""
-    local, network = model.local, kept.networks[number]
+    local = model.local
     words = words_of(model, network)
     known = True
     for pid in range(local.permutations.shape[1]):
@@ -119,7 +125,7 @@ def expand_one(kept, shard, number, model, output):
             known = ask(output.questions, OPEN, np.int64(node))
             continue
         for position in range(start, start + local.input_counts[node]):
-            known &= take(local.input_steps[position], kept, shard, number, model, output)
+            known &= take(local.input_steps[position], kept, shard, number, network, model, output)
         for word in range(pid * words, (pid + 1) * words):
             rest = network[word]
             while rest:
@@ -130,12 +136,12 @@ def expand_one(kept, shard, number, model, output):
                     message = model.mail.messages[pid * words * WORD + place]
                     known = ask(output.questions, REACT, (np.int64(node) << 32) | message)
                 elif step != DISABLED:
-                    known &= take(step, kept, shard, number, model, output)
+                    known &= take(step, kept, shard, number, network, model, output)
     return known
 
 
 @kernel
-def take(step, kept, shard, number, model, output):
+def take(step, kept, shard, number, network, model, output):
     """Write the state after a step that does not only send; return False without an answer."""
     source = np.int64(kept.combinations[number])
     move = move_of(source, step, model, output.questions)
@@ -148,12 +154,11 @@ def take(step, kept, shard, number, model, output):
         output.counts[2] = 1
         return True
     renaming = move & ((1 << RENAMING_BITS) - 1)
-    network = output.networks[row]
-    rename_network(kept.networks[number], renaming, model, network)
+    rename_network(network, renaming, model, output.networks[row])
     local, mail = model.local, model.mail
     start = local.steps[step, FIRST_SEND]
     for position in range(start, start + local.steps[step, SENDS]):
-        add_bit(network, mail.bits[mail.renamed[local.sends[position], renaming]])
+        add_bit(output.networks[row], mail.bits[mail.renamed[local.sends[position], renaming]])
     output.combinations[row] = move >> RENAMING_BITS
     output.sources[row] = (np.int64(shard) << 40) | number
     output.steps[row], output.renamings[row] = step, renaming
@@ -193,7 +198,7 @@ def absorb(kept, todo, first, output, model, work, questions):
     Return the number of rows that are done. Rows with missing answers wait in `questions`.
     """
     for done in range(first, todo.size):
-        if kept.counts[0] == kept.combinations.size:
+        if kept.counts[0] == kept.combinations.size or kept.counts[2] + 2 * kept.networks.shape[1] > len(kept.inboxes):
             return done
         row = todo[done]
         combination = np.int64(output.combinations[row])
@@ -284,6 +289,19 @@ def is_stabiliser(combination, renaming, model, work):
     return compare(row, work.combination, row.size) == 0
 
 
+@part
+def compare_with_closure(network, kept, number, is_smaller):
+    """Return whether a network is a subset of a kept state's closure; without `is_smaller`, a superset."""
+    words = kept.inboxes.shape[1]
+    for pid in range(kept.closures.shape[1]):
+        inbox = kept.closures[number, pid]
+        for word in range(words):
+            own, other = network[pid * words + word], kept.inboxes[inbox, word]
+            if own & ~other if is_smaller else other & ~own:
+                return False
+    return True
+
+
 @kernel
 def is_covered(combination, kept, model, work):
     """Return whether a kept state covers `work.network`, perhaps after a renaming."""
@@ -293,7 +311,7 @@ def is_covered(combination, kept, model, work):
             rename_network(work.network, renaming, model, work.renamed)
             number = np.int64(head)
             while number != NOBODY:
-                if is_subset(work.renamed, kept.closures[number]):
+                if compare_with_closure(work.renamed, kept, number, True):
                     return True
                 number = np.int64(kept.nexts[number])
     return False
@@ -342,7 +360,7 @@ def leave_out_covered(combination, kept, model, work):
         before, number = np.int64(NOBODY), np.int64(kept.heads[combination // SHARDS])
         while number != NOBODY:
             following = np.int64(kept.nexts[number])
-            if not is_subset(kept.closures[number], work.renamed):
+            if not compare_with_closure(work.renamed, kept, number, False):
                 before = number
             else:
                 kept.covered[number] = 1
@@ -392,13 +410,22 @@ def is_needless(place, entry, closures, inbox):
     return False
 
 
+@kernel
+def number_inboxes(network, kept, numbers):
+    words = kept.inboxes.shape[1]
+    for pid in range(numbers.size):
+        inbox = network[pid * words : (pid + 1) * words]
+        numbers[pid] = put_row(kept.inboxes, kept.slots, kept.counts[2], inbox, hash_of(inbox, 0, words))
+        kept.counts[2] += numbers[pid] == kept.counts[2]
+
+
 @part
 def keep(combination, row, kept, output, work):
     """Add `work.network` and `work.closure` to the kept states of a combination."""
     number = kept.counts[0]
     kept.counts[0] += 1
-    copy(work.network, kept.networks[number])
-    copy(work.closure, kept.closures[number])
+    number_inboxes(work.network, kept, kept.networks[number])
+    number_inboxes(work.closure, kept, kept.closures[number])
     kept.combinations[number] = combination
     kept.parents[number], kept.steps[number] = output.sources[row], output.steps[row]
     kept.renamings[number], kept.covered[number] = output.renamings[row], 0

@@ -145,11 +145,3 @@ def has_bit(row, bit):
 @part
 def add_bit(row, bit):
     row[bit // WORD] |= np.uint64(1) << np.uint64(bit % WORD)
-
-
-@part
-def is_subset(row, other):
-    for word in range(row.size):
-        if row[word] & ~other[word]:
-            return False
-    return True

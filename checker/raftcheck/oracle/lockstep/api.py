@@ -295,19 +295,19 @@ class HarmSearch:
 
 
 def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
-    """Return the first figure in which the peer did nothing but the reference did; "" if there is none."""
+    """Return a recovery or a figure that only the reference achieved; "" if there is none."""
+    for number in outcome.unrecovered:
+        if number not in reference.unrecovered:
+            return (
+                f"run {number} does not recover: at the limit of rounds or requests without faults, some servers "
+                "have not committed a new entry, unlike in the reference; all steps are allowed"
+            )
     for figure in FIGURES:
         excused = any(do in outcome.unsupported for do in EXCUSES.get(figure, ()))
         if not outcome.figures[figure] and reference.figures[figure] and not excused:
             return (
                 f"{figure}: 0, but {reference.figures[figure]:,} for the reference; "
                 "all steps are allowed, but do not cover this"
-            )
-    for number in outcome.unrecovered:
-        if number not in reference.unrecovered:
-            return (
-                f"run {number} does not recover: at the limit of rounds or requests without faults, some servers "
-                "have not committed a new entry, unlike in the reference; all steps are allowed"
             )
     return ""
 

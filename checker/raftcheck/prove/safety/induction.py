@@ -4,8 +4,9 @@ The safety properties follow from the invariant, so they count as proved only if
 """
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import chain
 
 from raftcheck.model import ModelError
@@ -15,6 +16,7 @@ from raftcheck.prove.safety.finite import LARGE, SMALL, find_counterexample, sta
 from raftcheck.prove.safety.induction_text import counterexample_text, summary
 from raftcheck.prove.safety.obligations import Obligation, obligations
 from raftcheck.prove.safety.portfolio import LONG_RLIMIT, MEDIUM_RLIMIT, SHORT_RLIMIT, Certificate, Found, Portfolio
+from raftcheck.tasks import Tasks
 from raftspec.form import faults
 from raftspec.logic import Specification, SpecificationError
 from raftspec.proof import RAFT
@@ -72,19 +74,31 @@ class SafetyProof:
 
 
 def prove_raft(
-    certificate: Certificate, specification: Specification = RAFT, progress: Progress | None = None
+    certificate: Certificate,
+    specification: Specification = RAFT,
+    progress: Progress | None = None,
+    tasks: Tasks | None = None,
 ) -> SafetyProof:
     """Prove a specification safe, for every number of servers, terms and entries.
 
     Assumes the axiom about quorums, which `raftcheck.prove.prove_quorums` proves. Obligations in the certificate are
-    replayed, all others are searched for. Raises ModelError for an ill-formed specification.
+    replayed, all others are searched for. With `tasks`, workers do that, for the built-in specification only.
+    Raises ModelError for an ill-formed specification.
     """
     wrong = faults(specification)
     if wrong:
         raise ModelError(f"the specification is not well formed: {wrong[0]}")
     prover = Prover(specification, certificate, progress)
+    if tasks and specification is RAFT:
+        prover.collect(tasks.map(partial(prove_theorem, certificate), range(len(theorems(RAFT)))))
     outcomes = [prover.outcome(theorem) for theorem in theorems(specification)]
     return SafetyProof(specification, (*outcomes, every_action_happens(specification)), prover.found)
+
+
+def prove_theorem(certificate: Certificate, number: int) -> tuple[Certificate, Outcome]:
+    """Return the obligations of one theorem that could be proved, and its outcome."""
+    prover = Prover(RAFT, certificate, None)
+    return prover.found, prover.outcome(theorems(RAFT)[number])
 
 
 def every_action_happens(specification: Specification) -> Outcome:
@@ -134,10 +148,20 @@ class Prover:
         self._progress = progress
         self._count = sum(1 for _ in obligations(specification))
         self._done = 0
+        self._proved_by_workers: dict[str, Found] = {}
+        self._seconds_of_workers: dict[str, float] = {}
         self._is_invariant = True
 
+    def collect(self, results: Iterable[tuple[Certificate, Outcome]]) -> None:
+        """Accept the obligations that workers have proved. All others are tried again here."""
+        for found, outcome in results:
+            self._proved_by_workers.update(found)
+            self._seconds_of_workers[outcome.name] = outcome.seconds
+            if self._progress:
+                self._progress(len(self._proved_by_workers), self._count, outcome.name)
+
     def outcome(self, theorem: Theorem) -> Outcome:
-        started = time.perf_counter()
+        started = time.perf_counter() - self._seconds_of_workers.get(theorem.name, 0)
         failed = next((obligation for obligation in theorem.obligations if not self._proves(obligation)), None)
         queries = len(theorem.obligations)
         outcome = Outcome(theorem.name, theorem.meaning, theorem.source, "proved", 0.0, queries=queries)
@@ -153,6 +177,8 @@ class Prover:
         if self._progress:
             self._progress(self._done, self._count, obligation.key)
         self._done += 1
+        if self._note(obligation, self._proved_by_workers.get(obligation.key)):
+            return True
         known = self._known.get(obligation.key)
         found = self._portfolio.replay(obligation, known) if known else None
         return self._note(obligation, found or self._portfolio.search(obligation, SHORT_RLIMIT))

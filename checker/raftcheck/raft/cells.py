@@ -1,0 +1,105 @@
+"""Cells of a check of Raft: each fixes the terms of the client entries, then of the crashes, then of the changes.
+
+No cell names a server, so symmetry is kept. An event that never happens fits every cell.
+"""
+
+import inspect
+import sys
+from dataclasses import dataclass, replace
+from itertools import groupby, product
+from pathlib import Path
+from typing import Any
+
+from raftcheck.explore import Mode, Result, explore
+from raftcheck.explore.cells import Cell
+from raftcheck.model import FORBID, ModelError, NoticingScenario, Step, System, Value
+from raftcheck.raft.bounds import Bounds
+from raftcheck.raft.failures import availability
+from raftcheck.raft.process import Node
+from raftcheck.raft.properties import raft_properties
+from raftcheck.raft.rules import variant_named
+from raftcheck.raft.system import LIMITED_BY, History, Notice, Observer, raft_system
+from raftcheck.tasks import digest_of, source_digest
+
+COUNTS = ("requests", "crashes", "changes")
+"""The events by whose terms a check is divided, in this order."""
+
+MAX_PARTS = 27
+"""Cells that one division makes, unless a single event has more possible terms."""
+
+
+def events_of(bounds: Bounds) -> list[tuple[str, int]]:
+    """Return the events of a cell: each has its count, and the number of such events before it."""
+    return [(count, earlier) for count in COUNTS for earlier in range(getattr(bounds, LIMITED_BY[count]))]
+
+
+def terms_of(count: str, bounds: Bounds) -> range:
+    return range(0 if count == "crashes" else 1, bounds.terms + 1)
+
+
+class CellObserver(NoticingScenario):
+    """Forbids the events of other cells. It has the same ghosts as the undivided check."""
+
+    def __init__(self, bounds: Bounds, cell: Cell) -> None:
+        self._observer, self._terms = Observer(bounds), dict(zip(events_of(bounds), cell, strict=False))
+        self._counts = {count: terms_of(count, bounds) for count, _ in self._terms}
+        self.initial = self._observer.initial
+
+    def notice(self, pid: int, before: Node, input: Any, step: Step) -> Value | None:
+        if (noticed := self._observer.notice(pid, before, input, step)) is None:
+            return None
+        for count, terms in self._counts.items():
+            if getattr(noticed, count):  # broken rules may reach any term, and it must belong to a cell
+                return noticed, count, max(terms[0], min(before.server.current_term, terms[-1]))
+        return noticed, "", 0
+
+    def update(self, history: History, notice: tuple[Notice, str, int]) -> Value:
+        noticed, count, term = notice
+        if count and self._terms.get((count, getattr(history, count)), term) != term:
+            return FORBID
+        return self._observer.update(history, noticed)
+
+
+def code_of(variant: str | None) -> str:
+    """Return a hash of raftproof's code, and of the Python files in the folders of a variant's classes."""
+    classes = [each for each in variant_named(variant).__mro__ if hasattr(sys.modules[each.__module__], "__file__")]
+    folders = dict.fromkeys(Path(inspect.getfile(each)).parent for each in classes)
+    return source_digest() + digest_of(file for folder in folders for file in sorted(folder.glob("*.py")))
+
+
+@dataclass(frozen=True)
+class RaftCheck:
+    """A check as plain values: a `Divisible`. `variant` and `properties` are names, `code` is from `code_of`."""
+
+    bounds: Bounds
+    variant: str | None
+    properties: tuple[str, ...]
+    mode: Mode
+    symmetry: bool
+    code: str
+
+    def parts(self, cell: Cell) -> list[Cell]:
+        rest = [count for count, _ in events_of(self.bounds)[len(cell) :]]
+        parts = [cell]
+        for count in rest:
+            terms = terms_of(count, self.bounds)
+            if len(parts) > 1 and (count != rest[0] or len(parts) * len(terms) > MAX_PARTS):
+                break
+            parts = [(*part, term) for part, term in product(parts, terms)]
+        return parts if len(parts) > 1 else []
+
+    def name(self, cell: Cell) -> str:
+        kinds = groupby(zip(events_of(self.bounds), cell, strict=False), key=lambda pair: LIMITED_BY[pair[0][0]])
+        return "; ".join(f"{kind} in terms {', '.join(str(t) for _, t in terms)}" for kind, terms in kinds) or "all"
+
+    def system(self, cell: Cell) -> System:
+        whole = raft_system(self.bounds, variant_named(self.variant))
+        return replace(whole, scenario=CellObserver(self.bounds, cell)) if cell else whole
+
+    def explore(self, cell: Cell, **options: Any) -> Result:
+        if self.code != code_of(self.variant):
+            raise ModelError(f"the code of {self.variant} has changed, or is different on a worker")
+        known = (*raft_properties(self.bounds), availability(self.bounds, variant_named(self.variant)))
+        chosen = [checked for checked in known if checked.name in self.properties]
+        options |= {"mode": self.mode, "symmetry": self.symmetry, "bounds": self.bounds.to_dict()}
+        return explore(self.system(cell), chosen, **options)
