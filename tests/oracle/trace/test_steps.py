@@ -397,3 +397,14 @@ def test_traces_of_mutants_are_not_accepted(mutant: str, rule: str, tmp_path: Pa
     assert judgement.rejection is not None, str(judgement)
     assert judgement.rejection.rule == rule, str(judgement)
     assert judge_trace(file).answer in ("reject", "differs")
+
+
+@pytest.mark.parametrize("configuration_from", ["applied", "appended"])
+@pytest.mark.parametrize(("commit", "answer"), [(2, "accept"), (1, "differs")])
+def test_a_step_may_commit_a_change_and_append_the_next(
+    configuration_from: str, commit: int, answer: str, tmp_path: Path
+) -> None:
+    entered = JOINT_CONSENSUS[: len(COMMITMENT) + 3]
+    leaves = gets(success("ba", 1, 2), state(1, "a", "leader", commit, 3), log=log(2, LEAVE))
+    judgement = judged(tmp_path, [header(configuration_from=configuration_from), *entered, leaves])
+    assert judgement.answer == answer, str(judgement)
