@@ -55,11 +55,12 @@ def rust_program(folder: Path, name: str) -> Path:
 
 
 @cache
-def java_command(folder: Path, main_class: str) -> tuple[str, ...]:
-    """Return the command that runs the Java files in a folder with the dependencies of its pom.xml."""
+def java_command(folder: Path, main_class: str, *shared: Path) -> tuple[str, ...]:
+    """Return the command that runs the Java files in a folder, and shared ones, with its pom.xml's dependencies."""
     into = BUILD / folder.name
     download = ["mvn", "--quiet", "--batch-mode", "dependency:copy-dependencies", f"-DoutputDirectory={into}"]
-    build(folder, download, ["javac", "-cp", f"{into}/*", "-d", str(into), *map(str, folder.glob("*.java"))])
+    sources = map(str, (*folder.glob("*.java"), *shared))
+    build(folder, download, ["javac", "-cp", f"{into}/*", "-d", str(into), *sources])
     return "java", "-cp", f"{into}:{into}/*", main_class
 
 
