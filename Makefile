@@ -17,8 +17,9 @@ PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
 .PHONY: run install test thorough kubernetes lint lint-pages bench docs proto clean
 
+# Merging mode needs no compiled code, so a new machine has its first verdict sooner.
 run: install
-	$(BIN)/raftproof check
+	$(BIN)/raftproof check --mode merging
 
 install: $(VENV)/installed
 
@@ -26,6 +27,7 @@ test: $(VENV)/installed-dev
 	$(PYTEST)
 
 thorough: $(VENV)/installed-dev
+	$(PIP) --editable '.[distributed]'
 	THOROUGH=1 KILLS=200 $(PYTEST)
 
 kubernetes: $(VENV)/installed-dev
@@ -56,7 +58,7 @@ $(VENV)/python-is-new-enough:
 	@touch $@
 
 $(VENV)/installed: pyproject.toml | $(VENV)/python-is-new-enough
-	$(PIP) --editable '.[server,explorer]'
+	$(PIP) --no-compile --editable '.[server,explorer]'
 	@touch $@
 
 $(VENV)/installed-dev: pyproject.toml | $(VENV)/python-is-new-enough

@@ -57,6 +57,7 @@ nav:
   - How to:
       - Model your protocol: protocols.md
       - Simulate a large cluster: simulate.md
+      - Check larger bounds: large.md
       - Count failures: failures.md
       - Prove a quorum rule: quorums.md
       - Test another Raft, step by step: lockstep.md
@@ -81,5 +82,17 @@ nav:
       - How the server works: server.md
       - The proof: proof.md
       - Claims: claims.md
-      - Judged implementations: peers.md
+      - Judged implementations:
+          - Results: peers.md
+          - dragonboat: peers/dragonboat.md
+          - openraft: peers/openraft.md
+          - noraft: peers/noraft.md
+          - simple-raft: peers/simple-raft.md
+          - little_raft: peers/little-raft.md
+          - MicroRaft: peers/microraft.md
+          - jgroups-raft: peers/jgroups-raft.md
+          - SOFAJRaft: peers/sofa-jraft.md
+          - liferaft: peers/liferaft.md
+          - gaggle: peers/gaggle.md
+          - raftos: peers/raftos.md
       - Dependencies: dependencies.md

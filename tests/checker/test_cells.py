@@ -145,7 +145,8 @@ def test_a_cell_that_cannot_be_divided_gets_all_memory() -> None:
 
 def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def explored_again(problem: RaftCheck = SMALL) -> int:
-        assert summary(Division(problem, tasks := FaultyTasks(), MEMORY, tmp_path).run(6)) == summary(SMALL.explore(()))
+        tasks = FaultyTasks()
+        assert summary(Division(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.explore(()))
         return len(tasks.explored)
 
     def full(*_: Any) -> None:

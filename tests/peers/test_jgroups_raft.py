@@ -1,4 +1,4 @@
-"""jgroups-raft, judged. docs/peers/jgroups_raft.md explains the findings.
+"""jgroups-raft, judged. docs/peers/jgroups-raft.md explains the findings.
 
 The schedules without the judge lose messages only at partitions, and the library starts its elections after new views.
 """

@@ -1,4 +1,4 @@
-"""SOFAJRaft, judged. docs/peers/sofa_jraft.md explains the findings."""
+"""SOFAJRaft, judged. docs/peers/sofa-jraft.md explains the findings."""
 
 import pytest
 
