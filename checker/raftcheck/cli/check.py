@@ -1,6 +1,5 @@
 """`raftproof check`: explore every behaviour of a small cluster."""
 
-import os
 from collections.abc import Callable, Iterable, Sequence
 from contextlib import nullcontext
 from dataclasses import asdict, replace
@@ -16,7 +15,7 @@ from raftcheck.cli.output import progress_on_stderr, require_folder, require_wri
 from raftcheck.cli.results import LABELS, report
 from raftcheck.explore import MODES, Mode, Progress, Result, TooManyStatesError, state_graph
 from raftcheck.explore.cells import Cell, Division
-from raftcheck.explore.limits import Limits, available_cores
+from raftcheck.explore.limits import Limits, available_cores, default_memory
 from raftcheck.model import Kind, ModelError, Network, Property, System
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.cells import RaftCheck, code_of
@@ -136,7 +135,7 @@ def explore_in_cells(
     require_folder(checkpoint, "--checkpoint")
     with nullcontext(LocalTasks(workers or available_cores())) if ray is None else tasks_on(ray) as tasks:
         if limits.max_memory is None and tasks.shares_memory:
-            limits = replace(limits, max_memory=os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") * 3 // 4)
+            limits = replace(limits, max_memory=default_memory())
         division = Division(problem, tasks, limits, checkpoint, lambda text: typer.echo(f"check: {text}", err=True))
         return division.run(cells or (2 if checkpoint or ray else 1))
 

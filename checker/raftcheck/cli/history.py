@@ -13,6 +13,7 @@ from raftcheck.cli import options as o
 from raftcheck.cli.exits import EXIT_CODES, USAGE_ERROR
 from raftcheck.cli.output import progress_on_stderr, require_writable, write_document, write_file
 from raftcheck.explore import Progress
+from raftcheck.explore.limits import default_memory
 from raftcheck.model import ModelError
 from raftcheck.oracle.history import UNKNOWN, HistoryJudgement
 from raftcheck.oracle.history.formats import FORMATS, MODELS
@@ -25,7 +26,7 @@ from raftcheck.oracle.judgement import Judgement, UnreadableError, document_of
 FORMAT_HELP = "; ".join(f"{name}: {form.title}" for name, form in FORMATS.items()) + ". [default: by the first line]"
 MODEL_HELP = f"Behaviour of a correct store: {', '.join(MODELS)}. [default: that of the format]"
 CONSISTENCY_HELP = (
-    "linearizable; invariants (only Jepsen's checks of a counter, queue, set or bank); for transactions: "
+    "linearizable; invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); for transactions: "
     f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]"
 )
 
@@ -43,6 +44,9 @@ def history(
     initial: Annotated[
         str | None,
         o.option("Initial value of the store, or of each key, written like the values in the history.", "VALUE"),
+    ] = None,
+    independent: Annotated[
+        bool | None, o.option("Whether values are pairs [key value]. [default: as the history shows]")
     ] = None,
     max_configurations: Annotated[
         int, o.option("Answer 'undecided' when the search has this many configurations in memory.")
@@ -72,9 +76,10 @@ def history(
     require_writable(json, picture, junit)
     if picture and len(files) > 1:
         raise ModelError(f"--picture draws one history: expected one FILE, not {len(files)}")
-    options = {"format": format, "model": model, "consistency": consistency, "shrink": len(files) == 1}
-    limits = {"max_configurations": max_configurations, "max_seconds": max_seconds, "max_memory": o.memory(max_memory)}
-    judge = partial(judge_file, initial=UNKNOWN if initial is None else ValueText(initial), **options, **limits)
+    options = {"format": format, "model": model, "consistency": consistency, "independent": independent}
+    memory, first = o.memory(max_memory) or default_memory(), UNKNOWN if initial is None else ValueText(initial)
+    limits = {"max_configurations": max_configurations, "max_seconds": max_seconds, "max_memory": memory}
+    judge = partial(judge_file, initial=first, shrink=len(files) == 1, **options, **limits)
     if len(files) > 1:
         return summarize(list(judge_all(files, judge, is_quiet=json == "-")), junit, json)
     try:

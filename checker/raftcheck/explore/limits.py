@@ -19,6 +19,11 @@ def available_cores() -> int:
     return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
 
 
+def default_memory() -> int:
+    """Return three quarters of this machine's memory, in bytes."""
+    return os.sysconf("SC_PHYS_PAGES") * resource.getpagesize() * 3 // 4
+
+
 def peak_memory() -> int:
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     return peak if sys.platform == "darwin" else peak * 1024

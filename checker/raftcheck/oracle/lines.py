@@ -39,7 +39,7 @@ class Lines:
                 self.number += 1
                 if len(line) > MAX_LINE_BYTES:
                     raise self.error(f"longer than {MAX_LINE_BYTES:,} bytes")
-                yield line.decode("utf-8").rstrip("\r\n")
+                yield line.decode("utf-8-sig" if self.number == 1 else "utf-8").rstrip("\r\n")
         except UnicodeDecodeError as error:
             raise self.error(f"invalid UTF-8: {error.reason} at byte {error.start + 1}") from error
         except (gzip.BadGzipFile, zlib.error, EOFError) as error:

@@ -11,6 +11,7 @@ import pytest
 
 from raftcheck.cli import main
 from raftcheck.oracle import UnreadableError, judge_history
+from raftcheck.oracle.history import ClientEvent
 
 EVENTS = [
     ("invoke", "write", "[7 1]"), ("ok", "write", "[7 1]"), ("invoke", "cas", "[7 [1 2]]"), ("ok", "cas", "[7 [1 2]]"),
@@ -26,6 +27,7 @@ EDN = written("{:process 0, :type :%s, :f :%s, :value %s}")
 JSON = written('{"index":0,"process":0,"type":"%s","f":"%s","value":%s}').replace(" ", ",").replace("nil", "null")
 FORMS = {
     "edn": EDN,
+    "objects of Clojure": '\ufeff{:process :nemesis, :type :info, :f :a, :value [#"\\d" #<A b> :n@h]}\n' + EDN,
     "key old new": EDN.replace("[1 2]", "1 2"),
     "a read with its value": EDN.replace("nil", "READ"),
     "records": EDN.replace("{", '#jepsen.history.Op{:error #error {:at #object[a.B 0x1f "c"], :data #:a{:b 1}}, '),
@@ -70,6 +72,11 @@ ANOMALIES = [
     ("queue", "invariants", "enqueue 1; enqueue 2; dequeue 2; drain [1]", None),
     ("queue", "invariants", "enqueue 1; enqueue 2; drain [2]", "lost"),
     ("queue", "invariants", "enqueue 1; dequeue 1; dequeue 1", "duplicated"),
+    ("queue", "invariants", "enqueue 1; enqueue 2; dequeue 2; dequeue nil", "lost"),
+    ("queue", "linearizable", "enqueue 1; enqueue 2; drain [2 1]", "reordered"),
+    ("set", "invariants", "read #{1}; read #{}", "lost"),
+    ("set", "linearizable", "add 1; add 2; read [1 2]", None),
+    ("bank", "linearizable", "read [5 5]; read [4 5]", "wrong-total"),
     ("set", "invariants", "add 1; read #{}; read #{1}", None),
     ("set", "invariants", "add 1; read #{1}; read #{}", "lost"),
     ("set", "linearizable", "add 1; read #{}; read #{1}", "stale"),
@@ -111,6 +118,31 @@ def test_anomalies_have_their_names(model: str, level: str, operations: str, nam
 def test_transactions_need_unique_values(tmp_path: Path) -> None:
     with pytest.raises(UnreadableError, match="line 3: key 0 gets the value 1 twice"):
         judge_history(one_after_another("[:w 0 1]; [:w 0 1]", tmp_path), model="rw-register")
+
+
+GET = '{"type":"invoke","process":1,"f":"get",%s}\n{"type":"ok","process":1,"f":"get","result":5}'
+DOUBTFUL = [
+    (GET % '"key":"index"', "--model=keyvalue", 1),
+    (GET % '"index":0', "--model=keyvalue", 2),
+    (EDN.replace("READ", "2") + '{:process "c", :type :ok, :f :read, :value 5}', "--model=register", 2),
+    ("0 :invoke :read nil\n 0 :ok :read 2", "--model=register", 1),
+    ("0 :invoke :read nil\n0 :ok :read", "--model=register", 2),
+    ("0 :invoke :write [1 2]\n0 :ok :write [1 2]\n0 :invoke :read [1 2]\n0 :ok :read [3 4]", "--no-independent", 1),
+    ('{:value "' + "never closed\n" * 50_000, "--format=edn", 2),
+]
+
+
+@pytest.mark.parametrize(("text", "option", "code"), DOUBTFUL, ids=range(len(DOUBTFUL)))
+def test_no_guess_hides_a_result(text: str, option: str, code: int, tmp_path: Path) -> None:
+    (tmp_path / "history.edn").write_text(text)
+    assert main(["judge", "history", str(tmp_path), option]) == code
+
+
+def test_a_long_queue_is_decided_in_few_steps() -> None:
+    pairs = [(kind, p, n + p) for n in range(0, 200, 2) for kind in ("invoke", "ok") for p in (0, 1)]
+    events = [ClientEvent(kind, process, "enqueue", value=value) for kind, process, value in pairs]
+    events += [ClientEvent(kind, 0, "dequeue", result=n ^ 1) for n in range(200) for kind in ("invoke", "ok")]
+    assert judge_history(events, model="queue", max_configurations=1000).is_accepted
 
 
 def test_many_files_in_one_call(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

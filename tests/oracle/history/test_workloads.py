@@ -20,6 +20,7 @@ from tests.oracle.history.brute import orders
 REFUSED = object()
 TRANSACTIONS = ("list-append", "rw-register")
 EMPTY = {"mutex": [], "counter": [], "queue": [], "set": set(), "overdraft-bank": [3, 3, 3], "multi-register": {}}
+EMPTY["bank"] = [3, 3, 3]
 SEEDS = st.integers(0, 2**32)
 
 
@@ -33,11 +34,11 @@ def request(model: str, random: Random, unique: Iterator[int], keys: int) -> tup
     requests = {
         "mutex": [("acquire", None), ("release", None)],
         "counter": [read, ("add", small * 2 - 1)],
-        "queue": [("enqueue", small), ("enqueue", small), ("dequeue", None), ("drain", None)],
+        "queue": [("enqueue", small), ("enqueue", next(unique)), ("dequeue", None), ("drain", None)],
         "set": [read, ("add", small)],
-        "overdraft-bank": [read, ("transfer", {"from": small, "to": random.randrange(3), "amount": 2})],
+        "bank": [read, ("transfer", {"from": small, "to": random.randrange(3), "amount": 2})],
     }
-    return random.choice(requests.get(model, [("txn", steps)]))
+    return random.choice(requests.get(model.removeprefix("overdraft-"), [("txn", steps)]))
 
 
 def execute(model: str, store: Any, function: str, value: Any) -> Any:  # noqa: C901 - a case for each function
@@ -57,6 +58,7 @@ def execute(model: str, store: Any, function: str, value: Any) -> Any:  # noqa: 
         case "transfer", _:
             store[value["from"]] -= value["amount"]
             store[value["to"]] += value["amount"]
+            return REFUSED if model == "bank" and min(store) < 0 else None
         case "txn", _:
             result = []
             for action, key, written in value:
@@ -86,7 +88,7 @@ def simulated(model: str, random: Random, size: int, faults: float, keys: int = 
                 if random.random() < faults / 2:
                     other = execute(model, dict(random.choice([*copies, store])), function, value)
                     result = tuple(map(random.choice, zip(result, other, strict=True)))
-            copies.append(store)
+            copies.append(old if result is REFUSED else store)
             kind = random.choices(["ok", "info", "fail"], [1, 0.15, faults / 8])[0]
             kind = "fail" if result is REFUSED else kind
             pending[process] = ClientEvent(kind, process, function, result=result if kind == "ok" else None)

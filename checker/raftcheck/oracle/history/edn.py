@@ -17,7 +17,7 @@ from raftcheck.oracle.judgement import UnreadableError
 from raftcheck.oracle.lines import Lines
 
 TOKEN = re.compile(
-    r"""[\s,]*+(?:(?P<atom>[^\s,;"\[\](){}\\#@^`~][^\s,;"\[\](){}\\@^`~]*)
+    r"""[\s,]*+(?:(?P<atom>[^\s,;"\[\](){}\\#@^`~][^\s,;"\[\](){}\\^`~]*)
       | (?P<space>;.*|$)
       | (?P<open>\#\{|[\[({])
       | (?P<close>[\])}])
@@ -25,11 +25,13 @@ TOKEN = re.compile(
       | (?P<string>"(?:[^"\\]++|\\.)*+")
       | (?P<unclosed>"(?:[^"\\]|\\.)*\\?$)
       | (?P<symbolic>\#\#(?:NaN|Inf|-Inf)(?![^\s,;"\[\](){}]))
+      | (?P<clojure>\#"(?:[^"\\]|\\.)*+"|\#'[^\s,\[\](){}]+|\#<[^>]*>)
       | (?P<tag>\#[A-Za-z:][^\s,;"\[\](){}]*)
       | (?P<character>\\(?:[a-z]+|u[0-9a-fA-F]{4}|\S)))""",
     re.VERBOSE,
 )
 
+STRING_END = re.compile(r'(?:[^"\\]|\\.)*+"')
 INTEGER = re.compile(r"[+-]?(?:0|[1-9]\d{0,399})N?")
 DECIMAL = re.compile(r"[+-]?\d{1,400}(?:\.\d{0,400})?(?:[eE][+-]?\d{1,3})?M?")
 RATIO = re.compile(r"[+-]?\d{1,400}/[1-9]\d{0,399}")
@@ -79,14 +81,19 @@ class EdnReader:
                     raise self._lines.error(f"invalid EDN: {line[position:].lstrip()[:20]!r}")
                 kind = str(read.lastgroup)
                 if kind == "unclosed":
-                    following = next(lines, None)
-                    if following is None:
-                        raise self._lines.error("a string is not closed")
-                    line, position = line[read.start(kind) :] + "\n" + following, 0
+                    line, position = self._whole_string(line[read.start(kind) :], lines), 0
                     continue
                 position = read.end()
                 if kind != "space":
                     yield kind, read[kind]
+
+    def _whole_string(self, first: str, lines: Iterator[str]) -> str:
+        parts = [first]
+        for line in lines:
+            parts.append(line)
+            if STRING_END.match(line):
+                return "\n".join(parts)
+        raise self._lines.error("a string is not closed")
 
     def _next(self, depth: int) -> Token | None:
         """Return the next token after the values that #_ discards."""

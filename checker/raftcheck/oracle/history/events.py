@@ -108,6 +108,9 @@ class ClientHistory:
     events: int = 0
     notes: Counter[str] = field(default_factory=Counter)
     initial: Any = UNKNOWN
+    independent: bool | None = None
+    """Whether Jepsen's values are pairs [key value]; None lets the reader decide."""
+    assumptions: list[str] = field(default_factory=list)
 
     def add(self, invoked: int, invocation: ClientEvent, position: int, completion: ClientEvent | None) -> None:
         """Add an operation. `invoked` and `position` are the positions of its events."""

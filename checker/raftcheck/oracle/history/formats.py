@@ -77,5 +77,5 @@ def format_of(lines: Lines) -> str:
     if jepsen.PORCUPINE_LINE.fullmatch(line):
         return "porcupine"
     if re.match(r'\[?\s*\{\s*"', line) or (line == "[" and ".json" in lines.name):
-        return "jepsen-json" if line[0] == "[" or '"index"' in line else "json"
+        return "jepsen-json" if line[0] == "[" or re.match(r'\{[^{]*"index"\s*:', line) else "json"
     return "edn" if line[:1] in "[({#;" else "text"

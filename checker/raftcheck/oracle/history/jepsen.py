@@ -18,8 +18,8 @@ not from clients. The same events may be written as JSON, or as the lines of his
 
 import json
 import re
-from collections.abc import Iterable, Iterator
-from itertools import chain
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import count
 from typing import Any, get_args
 
 from raftcheck.oracle.history.edn import EdnReader, edn_value
@@ -48,8 +48,9 @@ def shortened(text: str) -> str:
     return repr(text if len(text) <= 60 else text[:57] + "...")
 
 
-def read_register_log(lines: Lines, _: ClientHistory) -> Iterator[ClientEvent]:
+def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a log of Jepsen. Raises UnreadableError, with the line, for an invalid event."""
+    history.assumptions.append("a failed cas found another value (with --format text, it only had no effect)")
     for line in filter(str.strip, lines):
         read = REGISTER_LINE.fullmatch(line)
         if not read:
@@ -94,6 +95,9 @@ def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
         line, start = skipped + 1, 0
         end = text.index("[") + 1 if text.lstrip().startswith("[") and text.endswith("]") else 0
         text = text[:-1] if end else text
+        numbers, is_one_line = count(1), "\n" not in text
+        if is_one_line:
+            history.assumptions.append("a line for each event: the file has only one, so this report counts events")
         while found := gap.search(text, end):
             line, start = line + text.count("\n", start, found.start()), found.start()
             try:
@@ -101,7 +105,9 @@ def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
                 to_hashable(item)
             except (ValueError, RecursionError) as error:
                 raise lines.error(f"invalid JSON: {error}", line) from error
-            yield line, item
+            if isinstance(item, dict) and item.get("f") in tuple(READS) and "result" in item and not item.get("value"):
+                raise lines.error('expected the result of a read in "value"; "result" is of --format json', line)
+            yield next(numbers) if is_one_line else line, item
 
     skipped = max(0, lines.number - 1)
     return events_of(lines, history, items())
@@ -112,8 +118,10 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
     def items() -> Iterator[tuple[int, Any]]:
         for line in filter(str.strip, lines):
-            found = TEXT_LINE.fullmatch(line)
-            if not found and re.search(r"\t:(invoke|ok|fail|info)\t", line):
+            found = TEXT_LINE.fullmatch(line.lstrip())
+            if not found and re.search(
+                r"\s:(invoke|ok|fail|info)\s+:(read|write|cas|txn)\s|\t:(invoke|ok|fail|info)\t", line
+            ):
                 raise lines.error(f"expected a process, a type, a function and a value, not {shortened(line)}")
             if not found or found[1].startswith(":"):
                 history.notes["lines that are no events of clients"] += 1
@@ -122,6 +130,8 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
             except ValueError as error:
                 raise lines.error(str(error)) from error
+            if len(columns) < 4:
+                raise lines.error(f"the event has no value: {shortened(line)}")
             yield lines.number, dict(zip(("process", "type", "f", "value"), columns, strict=False))
 
     return events_of(lines, history, items())
@@ -129,17 +139,15 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
 
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, Any]]) -> Iterator[ClientEvent]:
     """Yield the events in Jepsen's maps, which are given with their lines."""
-    events = filter(None, (edn_event(lines, history, line, item) for line, item in items))
-    first: list[ClientEvent] = []
-    has_keys = None
-    while has_keys is None and (event := next(events, None)) is not None:
-        first.append(event)
-        has_keys = shows_keys(event)
-    for event in chain(first, events):
+    events = list(filter(None, (edn_event(lines, history, line, item) for line, item in items)))
+    has_keys = are_independent(events) if history.independent is None else history.independent
+    if has_keys:
+        history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
+    for event in events:
         if has_keys and (event.value is not None or event.type == "invoke"):
             pair: Any = event.value
             if not is_pair(pair):
-                problem = f"expected a value [key value] as in earlier operations, not {short_text(pair, 60)}"
+                problem = f"expected a value [key value] as in other operations, not {short_text(pair, 60)}"
                 raise lines.error(problem, event.line)
             event.key, event.value = pair
         yield with_result(lines, event)
@@ -170,7 +178,8 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
         raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
     fields = {name_of(key): to_hashable(value) for key, value in item.items()}
     value = fields.get("value")
-    if fields.get("f") is None and isinstance(value, tuple) and all(isinstance(each, tuple) for each in value):
+    has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
+    if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
         fields["f"] = "txn"
     missing = [name for name in ("process", "type", "f") if name not in fields]
     if missing:
@@ -180,6 +189,8 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
         expected = ", :".join(get_args(EventType))
         raise lines.error(f"invalid :type {text_of(fields['type'])}: expected :{expected}", line)
     if isinstance(process, bool) or not isinstance(process, int):
+        if kind == "ok" and name_of(process) != "nemesis":
+            raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
         history.notes[f"events of {text_of(process)}, which is no client"] += 1
         return None
     if function is None:
@@ -193,13 +204,21 @@ def is_pair(value: Any) -> bool:
     return isinstance(value, tuple) and len(value) == 2
 
 
+def are_independent(events: Sequence[ClientEvent]) -> bool:
+    """Return whether the values of a history are pairs [key value]."""
+    requests = [event for event in events if event.type == "invoke" and event.key is None]
+    for event in requests:
+        if (shown := shows_keys(event)) is not None:
+            return shown
+    # All reads already have their results. Without writes, the pairs may be balances.
+    return all(is_pair(event.value) for event in requests) and len({e.function in READS for e in requests}) == 2
+
+
 def shows_keys(event: ClientEvent) -> bool | None:
     """Return whether the values of a history are pairs [key value]; None if this event does not show it."""
     value: Any = event.value
-    if event.type != "invoke" or event.key is not None:
-        return None
     if event.function in (*READS, "acquire", "release"):
-        return is_pair(value)
+        return is_pair(value) and (has_nil(value[1]) or None)
     if event.function == "txn":
         return is_pair(value) and not isinstance(value[0], tuple)
     return is_pair(value) and is_pair(value[1]) if event.function == "cas" else None

@@ -75,6 +75,7 @@ def judge_history(
     model: str | Model | None = None,
     consistency: str | None = None,
     initial: Any = UNKNOWN,
+    independent: bool | None = None,
     shrink: bool = True,
     max_configurations: int | None = MAX_CONFIGURATIONS,
     max_seconds: float | None = None,
@@ -86,6 +87,7 @@ def judge_history(
     `source` is a file in one of the `FORMATS` ("-" is stdin), the folder of a test of Jepsen, or the events themselves.
     `model` is the name of one in `MODELS`, or a `Model` of your own; by default that of the format. `initial` is the
     initial value of the store, or of each key. With `shrink`, a rejection has a minimal set of contradicting outcomes.
+    `independent` says whether Jepsen's values are pairs [key value]; by default, the history shows it.
     The answer is undecided if the search exceeds `max_configurations` or `max_seconds`, or the whole process
     `max_memory` bytes.
 
@@ -96,7 +98,7 @@ def judge_history(
     limits = Limits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise ModelError(f"max_configurations must be at least 1, not {max_configurations}")
-    history, form = read(source, format, initial)
+    history, form = read(source, format, initial, independent)
     if not isinstance(model, Model):
         name = model or FORMATS[form].model
         model = MODELS[ALIASES.get(name, name)](form)
@@ -110,7 +112,7 @@ def judge_history(
         checked=len(history.calls),
         unit="operations",
         against=f"the {model.name} model, for {aim}",
-        assumptions=(*ASSUMPTIONS, *model.assumptions()),
+        assumptions=(*ASSUMPTIONS, *model.assumptions(), *history.assumptions),
         why="" if history.calls else "the history has no operation that can be judged",
         model=model,
         history=history,
@@ -123,12 +125,18 @@ def judge_history(
     return replace(judgement, details=dict(details(judgement)), seconds=time.monotonic() - start)
 
 
-def read(source: str | Path | Iterable[ClientEvent], form: str | None, initial: Any) -> tuple[ClientHistory, str]:
+def read(
+    source: str | Path | Iterable[ClientEvent], form: str | None, initial: Any, independent: bool | None
+) -> tuple[ClientHistory, str]:
     """Return a history and its format."""
     if isinstance(source, str | Path):
         with open_lines(str(Path(source, "history.edn") if os.path.isdir(source) else source)) as lines:
-            history, form = ClientHistory(lines.name), form or format_of(lines)
-            paired(history, FORMATS[form].read(lines, history))
+            history, given, form = ClientHistory(lines.name, independent=independent), form, form or format_of(lines)
+            history.assumptions += [] if given else [f"the format {form}, because of the first line"]
+            try:
+                paired(history, FORMATS[form].read(lines, history))
+            except UnreadableError as error:
+                raise lines.error(error.what + ("" if given else f" (read as --format {form})"), error.line) from None
     else:
         events = (replace(e, value=to_hashable(e.value), result=to_hashable(e.result)) for e in source)
         history, form = paired(ClientHistory("events"), events), form or "edn"
@@ -136,7 +144,8 @@ def read(source: str | Path | Iterable[ClientEvent], form: str | None, initial: 
         try:
             history.initial = FORMATS[form].value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
         except ValueError as error:
-            raise ModelError(f"invalid --initial {initial!r}: expected a value as in the history: {error}") from error
+            problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
+            raise UnreadableError(history.name, 0, problem) from error
     return history, form
 
 
@@ -212,7 +221,10 @@ def with_search(
     shrink: bool,
 ) -> HistoryJudgement:
     model, steps = judgement.model, ModelSteps(judgement.model)
-    results = search_all([part.calls for part in parts], steps, watch, max_configurations)
+    groups, guide = [part.calls for part in parts], model.guided(judgement.history.calls)
+    results = search_all(groups, ModelSteps(guide), watch, max_configurations) if guide else []
+    if not (guide and all(found.linearizable for found in results)):
+        results = search_all(groups, steps, watch, max_configurations)
     judged, budget = tuple(zip(parts, results, strict=True)), SearchBudget(steps, watch, MAX_EXPLANATION_STEPS)
     decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
     if impossible := [first_impossible(part, found, budget) for part, found in judged if found.linearizable is False]:

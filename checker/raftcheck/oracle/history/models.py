@@ -71,6 +71,10 @@ class Model:
         """Return a key of a state. States with equal keys must allow the same sequences of operations."""
         return distinct(state)
 
+    def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
+        """Return this model without steps that later results rule out. It is searched first, and can only accept."""
+        return None
+
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Yield violations that need no search for a linearization. Only the first one is taken."""
         return iter(())

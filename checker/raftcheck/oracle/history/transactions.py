@@ -104,7 +104,7 @@ class ReadWriteRegister(MultiRegister):
             for _, key, value in actions(call.operation, UNKNOWN):
                 if (write := distinct((call.operation.key, key, value))) in written or same(value, model.first):
                     problem = f"key {short_text(key)} gets the value {short_text(value)} twice: expected unique values"
-                    raise UnreadableError(history.name, call.line, f"{problem}, or the model multi-register")
+                    raise UnreadableError(history.name, call.line, problem)
                 written.add(write)
         return model  # type: ignore[no-any-return]
 
@@ -143,7 +143,11 @@ class ReadWriteRegister(MultiRegister):
             writer = INITIAL
             for value in self._elements(read):
                 if distinct(value) not in writers:
-                    yield "G1a", f"{short_text(value)} is read, but its write failed or never happened", (reader,)
+                    yield (
+                        "G1a",
+                        f"{short_text(value)} is read, but its write failed or is not in the history",
+                        (reader,),
+                    )
                 writer = writers[distinct(value)]
             if writer != INITIAL and not same(value, versions.writes[writer][-1]):
                 yield "G1b", f"{short_text(value)} is read, but its transaction wrote more after it", (writer, reader)

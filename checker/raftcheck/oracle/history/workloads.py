@@ -1,16 +1,19 @@
 """Models for Jepsen's tests of locks, counters, queues, sets and banks.
 
-Their invariants are those of Jepsen's checkers. They follow from linearizability, and need no search.
+Their invariants are similar to Jepsen's checkers. They follow from linearizability, and need no search.
 """
 
 from collections import Counter as Multiset
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Hashable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any
 
 from raftcheck.oracle.history.events import UNKNOWN, ClientCall, Operation
 from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter
 from raftcheck.oracle.history.values import Items, distinct, name_of, same, short_text
+
+MAX_COMPARED = 32
+"""Elements at the end of a queue that a new one is compared with."""
 
 
 def require(is_valid: object, expected: str, value: Any) -> None:
@@ -59,7 +62,9 @@ class Workload(Model):
         return type(self)(value)
 
     def assumptions(self) -> tuple[str, ...]:
-        return (f"the {self.name} begins with {'any balances' if self.first is None else short_text(self.first)}",)
+        return (
+            f"the {self.name} begins with {'the balances of its first read' if self.first is None else short_text(self.first)}",
+        )
 
 
 class Counter(Workload):
@@ -99,10 +104,25 @@ class Queue(Workload):
 
     name = "queue"
     functions = frozenset({"enqueue", "dequeue", "drain"})
+    _taken: Mapping[Hashable, tuple[Any, Any]] = {}  # by key and element: the earliest and the latest time
+
+    def guided(self, calls: Sequence[Any]) -> Model:
+        guide = Queue(self.first)
+        guide._taken = {
+            (call.operation.key, value): ((call.invoked, place), (call.completed, place))
+            for call, place, value in taken_in(calls)
+        }
+        return guide
+
+    def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
+        """Return whether a new element is taken before another one that is in the queue."""
+        new, old = (self._taken.get((enqueue.key, value)) for value in (enqueue.value, other))
+        return bool(new and old and (new[1] < old[0] or (new[0][0] == old[0][0] and new < old)))
 
     def step(self, state: Any, operation: Operation, result: Any) -> State | None:
         if operation.function == "enqueue":
-            return (*state, operation.value)
+            is_hopeless = self._taken and any(self._overtakes(operation, other) for other in state[-MAX_COMPARED:])
+            return None if is_hopeless else (*state, operation.value)
         taken, rest = (state, ()) if operation.function == "drain" else (state[0] if state else None, state[1:])
         return rest if result is UNKNOWN or same(taken, result) else None
 
@@ -116,23 +136,48 @@ class Queue(Workload):
             require(isinstance(result, tuple), "a list", result)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """No element is taken more often than it was enqueued. Elements from before a drain are taken."""
+        """No element is taken more often than it was enqueued. Elements from before an empty queue are taken."""
         enqueues = [call for call in calls if call.operation.function == "enqueue"]
         offered = Multiset(map(distinct, (*self.first, *(call.operation.value for call in enqueues))))
         taken = Multiset[Hashable]()
-        for call in answered(calls, "dequeue", "drain"):
-            for value in call.result if call.operation.function == "drain" else {call.result} - {None}:
-                taken[key := distinct(value)] += 1
-                if taken[key] > offered[key]:
-                    reason = f"{short_text(value)} is taken more often than it was enqueued"
-                    yield Anomaly("duplicated" if offered[key] else "unexpected", reason, (call,))
+        for call, _, value in taken_in(calls):
+            taken[key := distinct(value)] += 1
+            if taken[key] > offered[key]:
+                reason = f"{short_text(value)} is taken more often than it was enqueued"
+                yield Anomaly("duplicated" if offered[key] else "unexpected", reason, (call,))
+        if consistency == LINEARIZABLE:
+            yield from reordered([call for call in enqueues if offered[distinct(call.operation.value)] == 1], calls)
+        empties = [
+            c for c in answered(calls, "drain", "dequeue") if c.result is None or c.operation.function == "drain"
+        ]
         unknown = Multiset(call.operation.function for call in calls if call.completed is None)
-        for drain in [] if unknown["drain"] else answered(calls, "drain")[-1:]:
+        for drain in [] if unknown["drain"] else empties[-1:]:
             before = [call for call in answered(calls, "enqueue") if call.completed < drain.invoked]
             lost = Multiset(map(distinct, (*self.first, *(call.operation.value for call in before)))) - taken
             if lost.total() > unknown["dequeue"]:
                 causes = [call for call in before if distinct(call.operation.value) in lost]
-                yield Anomaly("lost", "elements are never taken, although the queue was drained", (*causes, drain))
+                yield Anomaly("lost", "elements are never taken, although the queue became empty", (*causes, drain))
+
+
+def taken_in(calls: Sequence[ClientCall]) -> Iterator[tuple[ClientCall, int, Hashable]]:
+    """Yield each element that is taken from a queue, after its operation and its place in the result."""
+    for call in answered(calls, "dequeue", "drain"):
+        values = call.result if call.operation.function == "drain" else {call.result} - {None}
+        yield from ((call, place, value) for place, value in enumerate(values))
+
+
+def reordered(unique_enqueues: Sequence[Any], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+    taken: Any = {distinct(value): (call.invoked, place, call) for call, place, value in taken_in(calls)}
+    events = {at: call for call in unique_enqueues for at in (call.invoked, call.completed) if at is not None}
+    latest: Any = None  # of the completed enqueues, the one whose element is taken last
+    for at, call in sorted(events.items()):
+        if not (own := taken.get(distinct(call.operation.value))):
+            continue
+        if at == call.completed:
+            latest = max(latest, (*own, call)) if latest else (*own, call)
+        elif latest and (own[1] < latest[1] if own[2] is latest[2] else own[2].completed < latest[0]):
+            causes = tuple({*latest[2:], call, own[2]})
+            yield Anomaly("reordered", f"{short_text(call.operation.value)} overtakes an earlier element", causes)
 
 
 class GrowingSet(Workload):
@@ -151,13 +196,21 @@ class GrowingSet(Workload):
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Sort the reads by size, with the additions between them, and compare that order with real time.
 
-        The invariant concerns only the last read.
+        The invariant concerns only the last read: it has the elements of earlier additions and reads.
         """
+        reads = answered(calls, "read")
+        if consistency == INVARIANTS and reads:
+            last = set(map(distinct, reads[-1].result))
+            for read in (read for read in reads if read.completed < reads[-1].invoked):
+                for value in (value for value in read.result if distinct(value) not in last):
+                    yield Anomaly("lost", f"{short_text(value)} was read, but not in the end", (read, reads[-1]))
+            del reads[:-1]
         adds: dict[Hashable, list[ClientCall]] = {}
-        for call in calls:
-            if call.operation.function == "add":
-                adds.setdefault(distinct(call.operation.value), []).append(call)
-        reads = sorted(answered(calls, "read")[-1 if consistency == INVARIANTS else 0 :], key=lambda r: len(r.result))
+        for call in (call for call in calls if call.operation.function == "add"):
+            adds.setdefault(distinct(call.operation.value), []).append(call)
+        yield from self._disorder(sorted(reads, key=lambda read: len(read.result)), adds)
+
+    def _disorder(self, reads: Sequence[Any], adds: Mapping[Hashable, list[ClientCall]]) -> Iterator[Anomaly]:
         known, latest, previous = set(map(distinct, self.first)), None, list[ClientCall]()
         for _, group in groupby(reads, key=lambda read: len(read.result)):
             for read in (equal := list(group)):
@@ -211,7 +264,9 @@ class Bank(Workload):
         accounts, transfer = Multiset(dict(state[0])), balances(operation.value)
         accounts[account_name(transfer["from"])] -= transfer["amount"]
         accounts[account_name(transfer["to"])] += transfer["amount"]
-        return bank_state(accounts, is_known=True) if state[1] else state
+        if not state[1]:
+            return state  # type: ignore[no-any-return]
+        return bank_state(accounts, is_known=True) if self.allows_overdraft or min(accounts.values()) >= 0 else None
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         return operation.function == "read" and (self.first is not None or result is UNKNOWN)
