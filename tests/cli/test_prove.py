@@ -168,7 +168,7 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
 def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     seen: list[bool] = []
 
-    def prove_raft(known: Certificate, progress: object) -> SimpleNamespace:
+    def prove_raft(known: Certificate, **_: object) -> SimpleNamespace:
         seen.append(not known)
         return SimpleNamespace(outcomes=(Outcome("First", "One.", "source", "proved", 0.1),))
 

@@ -224,7 +224,7 @@ MALFORMED = [
     (f'{{"unknown":{DIGITS}}}', "etcdserver: key is not provided"),
     (
         f'{{"sort_order":{DIGITS}}}',
-        f"json: cannot unmarshal number {DIGITS} into Go value of type etcdserverpb.RangeRequest_SortOrder",
+        f"json: cannot unmarshal number {DIGITS} into Go value of type protoreflect.EnumNumber",
     ),
     ('{"limit":"' + "[" * 100_000 + '"}', TOO_DEEP),
     ('{"unknown":' + "[" * 100_000 + "}", TOO_DEEP),

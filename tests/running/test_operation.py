@@ -1,9 +1,11 @@
 """Operation as for Kubernetes: etcd's options, probes, renewed certificates, compaction and the quota."""
 
 import asyncio
+import re
 import shutil
 import socket
 import ssl
+import subprocess
 from pathlib import Path
 from typing import Any
 from urllib.error import HTTPError
@@ -18,11 +20,13 @@ from raftcheck.torture.ports import free_ports
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.running import server
 from raftimpl.running.compactor import compact_regularly
-from raftimpl.running.configuration import ServerConfiguration
+from raftimpl.running.configuration import ServerConfiguration, ServerOptions
+from raftimpl.running.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, lookup
 from raftimpl.running.limits import Retention
 from raftimpl.store import errors
 from raftimpl.store.machine import Machine, from_snapshot
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
+from tests import toolchains
 from tests.running.processes import GatewayError, Running, encoded, running
 from tests.running.test_members import in_virtual_time, nodes
 from tests.running.test_tls import certificates, signed
@@ -82,6 +86,15 @@ def test_options_come_from_arguments_variables_and_etcds_file(tmp_path: Path, mo
     assert (second.me.name, second.options.pre_vote, second.options.strict_reconfig_check) == ("from-file", True, False)
     assert (second.client_tls.cert, second.peer_tls) == (tmp_path / "file", None)
     assert (first.retention.seconds, second.retention.seconds) == (90, 3600)
+
+
+@pytest.mark.thorough
+def test_every_option_of_etcd_is_known() -> None:
+    usage = subprocess.run([toolchains.etcd(), "--help"], capture_output=True, text=True, check=False)
+    names = set(re.findall(r"(?m)^ +--(?:experimental-)?([\w-]+)", usage.stdout + usage.stderr))
+    assert len(names) > 80
+    others = names - set(ServerOptions.__struct_encode_fields__)
+    assert not [name for name in others if lookup(WITHOUT_EFFECT | UNSUPPORTED, name) is None]
 
 
 def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tmp_path: Path) -> None:

@@ -71,9 +71,10 @@ def test_the_text_about_the_proof_counts_right() -> None:
 
 def test_the_site_has_every_document() -> None:
     files = {path.name for path in (ROOT / "docs").glob("*.md")}
+    peers = {f"peers/{path.name}" for path in (ROOT / "docs" / "peers").iterdir()}
     config = (ROOT / "mkdocs.yml").read_text(encoding="utf-8")
     index = (ROOT / "docs" / "README.md").read_text(encoding="utf-8")
-    assert set(re.findall(r"\b(\w+\.md)$", config, re.MULTILINE)) == files
+    assert set(re.findall(r"\S+\.md$", config, re.MULTILINE)) == files | peers
     assert set(re.findall(r"\((\w+\.md)\)", index)) == files - {"README.md"}
 
 

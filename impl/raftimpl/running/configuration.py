@@ -215,7 +215,7 @@ def configuration_of(options: ServerOptions) -> ServerConfiguration:
         client_tls=client_tls,
         peer_tls=peer_tls,
         listen_metrics=listen_metrics,
-        retention=retention_of(o.auto_compaction_mode, o.auto_compaction_retention or "0"),
+        retention=retention_of(o.auto_compaction_mode or "periodic", o.auto_compaction_retention or "0"),
         api=api_options_of(options),
     )
 

@@ -16,6 +16,14 @@ WITHOUT_EFFECT = {
     "cipher-suites|tls-max-version": "TLS 1.2 and 1.3 are used, with the ciphers of Python's ssl module",
     "grpc-keepalive-.*|max-concurrent-streams|socket-reuse-.*": "connections have fixed settings",
     "metrics|enable-(pprof|v2|grpc-gateway)": "the pages of a server are fixed",
+    "raft-(read|write)-timeout": "connections have fixed settings",
+    "listen-client-http-urls": "HTTP is served at --listen-client-urls",
+    "(enable-)?distributed-tracing.*|warning-.*-duration": "requests are not traced",
+    "unsafe-no-fsync": "the log is always fsynced",
+    "enable-lease-checkpoint.*": "a new leader renews all leases",
+    "peer-skip-client-san-verification": "a certificate must name its member",
+    "v2-deprecation|enable-v2v3|downgrade-check-time|memory-mlock|txn-mode-.*|.*-defrag.*": "it does not apply",
+    "client-(cert|key)-file": "a server is not its own client",
     "auth-token.*|bcrypt-cost": "there are no users and roles",
     "proxy-.*|discovery-(fallback|proxy)|self-signed-cert-validity|initial-election-tick-advance": "it does not apply",
 }
@@ -24,6 +32,7 @@ WITHOUT_EFFECT = {
 UNSUPPORTED = {
     "(peer-)?auto-tls|force-new-cluster": "false",
     "discovery(-srv)?|(peer-)?(cert-)?allowed-(cn|hostname)|client-cert-allowed-hostname|(client|peer)-crl-file": "",
+    "discovery-srv-name|peer-client-(cert|key)-file": "",
     "cors|host-whitelist": "*",
     "proxy": "off",
     "tls-min-version": "TLS1.2",

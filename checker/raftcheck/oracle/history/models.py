@@ -197,6 +197,7 @@ class KeyValue(SingleValueModel):
         self._compared: list[str] | None = None
 
     def fitted(self, history: ClientHistory) -> Model:
+        """Return the model with the texts that a history reads or compares."""
         model: Any = copy(super().fitted(history))
         calls: list[Any] = history.calls
         compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]

@@ -62,9 +62,8 @@ class Workload(Model):
         return type(self)(value)
 
     def assumptions(self) -> tuple[str, ...]:
-        return (
-            f"the {self.name} begins with {'the balances of its first read' if self.first is None else short_text(self.first)}",
-        )
+        first = "the balances of its first read" if self.first is None else short_text(self.first)
+        return (f"the {self.name} begins with {first}",)
 
 
 class Counter(Workload):
@@ -104,6 +103,7 @@ class Queue(Workload):
 
     name = "queue"
     functions = frozenset({"enqueue", "dequeue", "drain"})
+    _knows_all = False
     _taken: Mapping[Hashable, tuple[Any, Any]] = {}  # by key and element: the earliest and the latest time
 
     def guided(self, calls: Sequence[Any]) -> Model:
@@ -112,12 +112,15 @@ class Queue(Workload):
             (call.operation.key, value): ((call.invoked, place), (call.completed, place))
             for call, place, value in taken_in(calls)
         }
+        guide._knows_all = all(call.completed or call.operation.function == "enqueue" for call in calls)
         return guide
 
     def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
         """Return whether a new element is taken before another one that is in the queue."""
         new, old = (self._taken.get((enqueue.key, value)) for value in (enqueue.value, other))
-        return bool(new and old and (new[1] < old[0] or (new[0][0] == old[0][0] and new < old)))
+        if not (new and old):
+            return bool(new) and self._knows_all
+        return bool(new[1] < old[0] or (new[0][0] == old[0][0] and new < old))
 
     def step(self, state: Any, operation: Operation, result: Any) -> State | None:
         if operation.function == "enqueue":

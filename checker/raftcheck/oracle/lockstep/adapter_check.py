@@ -273,8 +273,11 @@ def check_adapter(peer: Peer, network: NetworkName | None = None, allow: Collect
     Raises AdapterError if the first response is invalid.
     """
     started, scripts = time.monotonic(), Scripts(peer, network, allow)
-    with suppress(UndecidedError):  # the first question reports it
+    try:
         scripts.begin()
+    except UndecidedError as error:  # each question would wait as long
+        why = f"{error}; does the adapter flush its output after each line?"
+        return Judgement(peer.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
     results: dict[str, str] = {}
     rejection, why = None, ""
     for number, (script, text, advice) in enumerate(QUESTIONS, 1):

@@ -295,21 +295,21 @@ class HarmSearch:
 
 
 def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
-    """Return a recovery or a figure that only the reference achieved; "" if there is none."""
-    for number in outcome.unrecovered:
-        if number not in reference.unrecovered:
-            return (
-                f"run {number} does not recover: at the limit of rounds or requests without faults, some servers "
-                "have not committed a new entry, unlike in the reference; all steps are allowed"
-            )
-    for figure in FIGURES:
-        excused = any(do in outcome.unsupported for do in EXCUSES.get(figure, ()))
-        if not outcome.figures[figure] and reference.figures[figure] and not excused:
-            return (
-                f"{figure}: 0, but {reference.figures[figure]:,} for the reference; "
-                "all steps are allowed, but do not cover this"
-            )
-    return ""
+    """Return the first figure and the first recovery that only the reference achieved; "" if there is none."""
+    figures = [
+        f"{figure}: 0, but {reference.figures[figure]:,} for the reference; "
+        "all steps are allowed, but do not cover this"
+        for figure in FIGURES
+        if reference.figures[figure] and not outcome.figures[figure]
+        if not any(do in outcome.unsupported for do in EXCUSES.get(figure, ()))
+    ]
+    recoveries = [
+        f"run {number} does not recover: at the limit of rounds or requests without faults, some servers "
+        "have not committed a new entry, unlike in the reference; all steps are allowed"
+        for number in outcome.unrecovered
+        if number not in reference.unrecovered
+    ]
+    return ". Also, ".join(figures[:1] + recoveries[:1])
 
 
 def shrink_rejection(
