@@ -28,6 +28,8 @@ from raftcheck.model import ModelError
 T = TypeVar("T")
 R = TypeVar("R")
 
+PACKAGES = ("raftspec", "raftimpl", "raftcheck")
+
 MAX_RETRIES = 3
 
 TASKS_AHEAD = 32
@@ -97,11 +99,13 @@ def result_of(future: Future[Any]) -> Any:
     return result
 
 
-def call(source: str, function: Callable[[T], R], item: T) -> tuple[R | None, Exception | None]:
+def call(
+    code: Callable[[], str], expected: str, function: Callable[[T], R], item: T
+) -> tuple[R | None, Exception | None]:
     """Execute a task in a worker; return its result or its exception."""
-    if source != source_digest():
-        return None, ModelError(f"the worker on {os.uname().nodename} has another version of raftproof")
     try:
+        if code() != expected:
+            raise ModelError(f"the worker on {os.uname().nodename} has another version of raftproof or of the rules")
         return function(item), None
     except ModelError as error:
         return None, ModelError(str(error))  # not all subclasses can be unpickled
@@ -113,8 +117,8 @@ def call(source: str, function: Callable[[T], R], item: T) -> tuple[R | None, Ex
 @cache
 def source_digest() -> str:
     """Return a hash of the code of raftproof."""
-    packages: list[Any] = [find_spec(name) for name in ("raftspec", "raftimpl", "raftcheck")]
-    return digest_of(path for package in packages for path in sorted(Path(package.origin).parent.rglob("*.py")))
+    packages: list[Any] = [find_spec(name) for name in PACKAGES]
+    return digest_of(path for package in packages for path in sorted(Path(package.origin).parent.rglob("[!.]*.py")))
 
 
 def digest_of(files: Iterable[Path]) -> str:
@@ -129,7 +133,7 @@ class LocalTasks(RemoteTasks):
         self._lifeline = os.pipe()
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
-        return self._threads.submit(self._run, pickle.dumps((source_digest(), function, item)))
+        return self._threads.submit(self._run, pickle.dumps((source_digest, source_digest(), function, item)))
 
     def _run(self, task: bytes) -> Any:
         lifeline = self._lifeline[0]
@@ -162,14 +166,14 @@ def work(lifeline: int) -> None:
 class RayTasks(RemoteTasks):
     """Tasks of a Ray cluster, one for each of its CPUs."""
 
-    def __init__(self, ray: Any, shares_memory: bool) -> None:
-        self._ray, self.shares_memory = ray, shares_memory
+    def __init__(self, ray: Any, code: Callable[[], str], shares_memory: bool) -> None:
+        self._ray, self._code, self.shares_memory = ray, (code, code()), shares_memory
         self.width = max(1, int(ray.cluster_resources().get("CPU", 1)))
         self._calls = [ray.remote(max_retries=MAX_RETRIES, max_calls=calls)(call) for calls in (0, 1)]
         self._running: set[Any] = set()
 
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
-        self._running.add(task := self._calls[in_new_process].remote(source_digest(), function, item))
+        self._running.add(task := self._calls[in_new_process].remote(*self._code, function, item))
         future: Future[Any] = task.future()
         future.add_done_callback(lambda _: self._running.discard(task))
         return future
@@ -180,10 +184,10 @@ class RayTasks(RemoteTasks):
 
 
 @contextmanager
-def tasks_on(address: str | None) -> Iterator[Tasks]:
+def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> Iterator[Tasks]:
     """Connect to Ray: an address, "auto", or "local[:WORKERS]" for a new cluster. None is this process.
 
-    Raises ModelError if Ray is not installed, or does not answer.
+    `code` must return the same hash on all workers. Raises ModelError if Ray is not installed, or does not answer.
     """
     if address is None:
         yield Tasks()
@@ -203,7 +207,7 @@ def tasks_on(address: str | None) -> Iterator[Tasks]:
                 ray.init(**options, logging_level="ERROR")
             except (OSError, ValueError, RuntimeError, ImportError) as error:
                 raise ModelError(f"cannot use --ray {address}: {error}") from error
-            yield RayTasks(ray, shares_memory=bool(local))
+            yield RayTasks(ray, code, shares_memory=bool(local))
     finally:
         ray.shutdown()
 
@@ -214,6 +218,9 @@ def require_reachable(address: str) -> None:
     if not found or found[1] == "local":
         raise ModelError(f"invalid --ray {address!r}: expected HOST:PORT, auto, local or local:WORKERS")
     try:
-        socket.create_connection((found[1], int(found[2])), timeout=10).close()
+        with socket.create_connection((found[1], int(found[2])), timeout=10) as connection:
+            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+            if not os.environ.get("RAY_USE_TLS") and connection.recv(1) != b"\0":  # a short frame of HTTP/2
+                raise ConnectionError("expected the port of the head, usually 6379")
     except (OSError, UnicodeError) as error:
         raise ModelError(f"cannot connect to --ray {address}: {error}") from error

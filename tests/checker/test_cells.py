@@ -15,7 +15,8 @@ from raftcheck.explore.cells import Cell, Division
 from raftcheck.explore.covering import CoveringSearch
 from raftcheck.explore.limits import Limits
 from raftcheck.raft import MUTANTS, Bounds, raft_properties
-from raftcheck.raft.cells import RaftCheck, code_of
+from raftcheck.raft.cells import RaftCheck
+from raftcheck.raft.rules import code_of
 from raftcheck.tasks import Tasks
 from tests.conftest import cases
 from tests.systems import tables

@@ -13,7 +13,7 @@ from typing import Any
 import pytest
 
 from raftcheck.cli import main
-from raftcheck.tasks import LocalTasks
+from raftcheck.tasks import LocalTasks, call
 
 PROGRAM = [sys.executable, "-m", "raftcheck.cli"]
 CHECK = ["check", "--servers=2", "--entries=1", "--crashes=1"]
@@ -47,6 +47,20 @@ def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) ->
     divided, whole = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path), result(*CHECK)
     assert (tmp_path / "dying.py.killed").exists()
     assert (divided["verdict"], divided["cells"], divided["local_tuples"]) == ("holds", 2, whole["local_tuples"])
+
+
+@pytest.mark.thorough
+def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
+    (tmp_path / "inner").mkdir()
+    (tmp_path / "own.py").write_text("from inner.chosen import Rules")
+    for name, verdict in ((None, "holds"), ("half-rounded-down", "violated")):
+        text = f"from raftcheck.raft.rules import variant_named\nRules = variant_named({name!r})"
+        (tmp_path / "inner" / "chosen.py").write_text(text)
+        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cells", folder=tmp_path)["verdict"] == verdict
+
+
+def test_a_worker_refuses_other_code() -> None:
+    assert "another version" in str(call(lambda: "old", "new", abs, 1)[1])
 
 
 def test_a_worker_that_always_dies_has_no_result() -> None:

@@ -18,10 +18,10 @@ from raftcheck.explore.cells import Cell, Division
 from raftcheck.explore.limits import Limits, available_cores, default_memory
 from raftcheck.model import Kind, ModelError, Network, Property, System
 from raftcheck.raft.bounds import Bounds
-from raftcheck.raft.cells import RaftCheck, code_of
+from raftcheck.raft.cells import RaftCheck
 from raftcheck.raft.failures import availability
 from raftcheck.raft.properties import raft_properties
-from raftcheck.raft.rules import variant_name, variant_named
+from raftcheck.raft.rules import code_of, variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import dot, graphml
 from raftcheck.report.text import counted
@@ -132,6 +132,8 @@ def explore_in_cells(
     for option, number in (("--cells", cells), ("--workers", workers)):
         if number is not None and not 1 <= number <= MAX_CELLS:
             raise ModelError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
+    if ray and workers:
+        raise ModelError("--workers cannot be combined with --ray: give --ray local:WORKERS")
     require_folder(checkpoint, "--checkpoint")
     with nullcontext(LocalTasks(workers or available_cores())) if ray is None else tasks_on(ray) as tasks:
         if limits.max_memory is None and tasks.shares_memory:

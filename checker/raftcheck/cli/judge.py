@@ -29,7 +29,7 @@ from raftcheck.oracle.trace.judge import RULES
 from raftcheck.oracle.trace.network import NETWORKS
 from raftcheck.pages.page import html
 from raftcheck.pages.recordings import schedule_page
-from raftcheck.raft.rules import variant_name, variant_options
+from raftcheck.raft.rules import code_of, variant_name, variant_options
 from raftcheck.tasks import tasks_on
 
 HELP = (
@@ -152,20 +152,20 @@ def lockstep(
         judge_lockstep, peer, servers, steps, runs=runs, network=named, max_seconds=max_seconds,
         answer_seconds=answer_seconds, allow=allowed_rules(allow), strict=strict, spares=spares,
     )  # fmt: skip
-    judgement = judge_seeds(judge, o.seed_of(seed), seeds, ray, save)
+    judgement = judge_seeds(judge, o.seed_of(seed), seeds, ray, rules, save)
     if save and save.is_file() and "saved" in judgement.details:
         write_file(Path(f"{save}.html"), html(schedule_page(read_schedule(save))))
     return report(judgement, json)
 
 
 def judge_seeds(
-    judge: Callable[..., Judgement], first: int, count: int, ray: str | None, save: Path | None
+    judge: Callable[..., Judgement], first: int, count: int, ray: str | None, rules: str | None, save: Path | None
 ) -> Judgement:
     """Judge one seed after another, up to the first rejection; return the first of the worst judgements."""
     if count < 1:
         raise ModelError(f"invalid --seeds {count}: expected at least 1")
     answers, worst = Counter[str](), None
-    with counter_on_stderr("judge lockstep", "requests") as progress, tasks_on(ray) as tasks:
+    with counter_on_stderr("judge lockstep", "requests") as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
         if count == 1 and not ray:
             return judge(first, save=save, progress=progress)
         for judgement, schedule in tasks.map(partial(with_schedule, judge), range(first, first + count)):

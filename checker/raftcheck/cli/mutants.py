@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Annotated, Any, NamedTuple
 
@@ -17,7 +18,7 @@ from raftcheck.explore import Progress, Result, explore
 from raftcheck.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftcheck.raft.properties import claim_named, raft_properties
 from raftcheck.raft.refinement import NAME, refused_at
-from raftcheck.raft.rules import variant_name, variant_named
+from raftcheck.raft.rules import code_of, variant_name, variant_named
 from raftcheck.raft.system import raft_system
 from raftcheck.report import result_document
 from raftcheck.tasks import Tasks, tasks_on
@@ -81,7 +82,7 @@ def mutants(
         return 0
     require_writable(json)
     require_folder(save, "--save")
-    with progress_on_stderr("mutants") as progress, tasks_on(ray) as tasks:
+    with progress_on_stderr("mutants") as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
         rows = list(check_on_workers(chosen, tasks, progress) if ray else check_mutants(chosen, progress))
     documents = [document_of(row, save) for row in rows]
     write_document("mutants", {"rows": documents}, json)

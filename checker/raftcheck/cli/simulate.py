@@ -20,7 +20,7 @@ from raftcheck.explore.simulate import joined, refuse_unless_valid, seed_of_walk
 from raftcheck.model import ModelError
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.properties import raft_properties
-from raftcheck.raft.rules import variant_name, variant_named, variant_text
+from raftcheck.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftcheck.raft.simulation import RATES, SHARES, Recorder, budgets, figures
 from raftcheck.raft.system import raft_system
 from raftcheck.tasks import tasks_on
@@ -75,7 +75,7 @@ def simulate(
     if ray and trace:
         raise ModelError("--trace cannot be combined with --ray")
     run = partial(simulate_raft, bounds, mutant, only, steps=steps, max_seconds=max_seconds)
-    with progress_on_stderr("simulate", progress_line) as progress, tasks_on(ray) as tasks:
+    with progress_on_stderr("simulate", progress_line) as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
         if ray:
             results = tasks.map(partial(run, walks=1), (seed_of_walk(seed, number) for number in range(walks)))
             result = collected(results, walks, Watch(Limits(max_seconds=max_seconds), progress))

@@ -6,6 +6,7 @@ import sys
 import time
 from collections.abc import Iterator
 from dataclasses import replace
+from functools import partial
 from itertools import count, islice
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -16,7 +17,7 @@ from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.cli.output import progress_on_stderr, require_folder, temporary_folder, write_document
 from raftcheck.explore import Progress
 from raftcheck.model import ModelError
-from raftcheck.raft.rules import variant_text
+from raftcheck.raft.rules import code_of, variant_text
 from raftcheck.tasks import Tasks, tasks_on
 from raftcheck.torture.mutants import MUTANTS, mutant_named
 from raftcheck.torture.report import document_of, text_of, verdict_of
@@ -50,7 +51,7 @@ def torture_and_report(
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
     plan = Plan(seed, servers, broken, None if simulated else seconds, faults)
     started = time.monotonic()
-    with tasks_on(ray) as tasks:
+    with tasks_on(ray, partial(code_of, mutant)) as tasks:
         done = list(all_runs(plan, runs, seconds, keep, tasks if ray else None))
     spent = time.monotonic() - started
     what = f"{servers} servers, {'simulated' if simulated else 'real processes'}"

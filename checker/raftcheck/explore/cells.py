@@ -100,7 +100,9 @@ class Checkpoint:
                     os.fsync(file.fileno())
                 del self._unsaved[name]
         except OSError as error:
-            self._warn(f"cannot write to {self._folder}: {error.strerror}; trying again after the next cell")
+            self._warn(
+                f"cannot write to {self._folder}: {error.strerror}; cells not saved so far: {len(self._unsaved)}"
+            )
 
 
 @dataclass(frozen=True)
@@ -163,11 +165,11 @@ class Division:
                 results[cell] = result
                 if result:
                     yield result
-                    is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(cell, result)
+                    is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(cell)
                     if is_hopeless or lacks_time(result):
                         return
             large = [cell for cell in cells if lacks_memory(results[cell])]
-            if divisible := [cell for cell in large if self._can_divide(cell, results[cell])]:
+            if divisible := [cell for cell in large if self._can_divide(cell)]:
                 cells, width = [part for cell in divisible for part in self._problem.parts(cell)], self._tasks.width
                 results.update(dict.fromkeys(cells))
                 for cell in divisible:
@@ -175,9 +177,9 @@ class Division:
             else:  # a cell that runs alone gets all memory
                 cells, width = large if width > 1 and self._tasks.shares_memory else [], 1
 
-    def _can_divide(self, cell: Cell, result: Result | None) -> bool:
-        """Return whether smaller cells exist. They do not help if there was no memory for the second state."""
-        return bool(self._problem.parts(cell)) and (result is None or result.states > 1)
+    def _can_divide(self, cell: Cell) -> bool:
+        """Return whether smaller cells exist. They do not help if the libraries alone fill the memory."""
+        return bool(self._problem.parts(cell)) and (self._limits.max_memory or math.inf) > MIN_CELL_BYTES / 2
 
     def _run_all(
         self, cells: list[Cell], width: int, memory: int | None, max_depth: int | None
@@ -233,6 +235,7 @@ def combined(cells: Sequence[Result | None], stop: str, seconds: float) -> Resul
         seconds=seconds,
         peak_memory=max(result.peak_memory for result in results),
         properties=properties,
+        warning=None if complete or found else f"{sum(r.complete for r in results)} of {len(cells)} cells are complete",
         cells=len(cells),
         all_states=None,
         stuck=None,

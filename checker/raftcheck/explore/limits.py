@@ -6,7 +6,7 @@ import resource
 import sys
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
 from raftcheck.explore.result import Progress
@@ -20,8 +20,11 @@ def available_cores() -> int:
 
 
 def default_memory() -> int:
-    """Return three quarters of this machine's memory, in bytes."""
-    return os.sysconf("SC_PHYS_PAGES") * resource.getpagesize() * 3 // 4
+    """Return three quarters of the memory of this machine or container, in bytes."""
+    size = os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()
+    with suppress(OSError, ValueError), open("/sys/fs/cgroup/memory.max", encoding="ascii") as limit:
+        size = min(size, int(limit.read()))
+    return size * 3 // 4
 
 
 def peak_memory() -> int:

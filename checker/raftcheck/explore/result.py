@@ -44,7 +44,7 @@ class Counterexample:
     raised, there is no state after it, and `error` describes the exception. `explanation` is the property's own
     explanation of the violation, if it has one.
 
-    A violation of liveness is a lasso: `events[loop_start:]` repeat forever. If there are none, the last state stays.
+    A violation of liveness is a lasso: `events[loop_start:]` repeat forever. Without any, the last state stays.
     """
 
     violated: str

@@ -1,5 +1,6 @@
 """Pages for the recordings of other implementations: traces, schedules of lockstep, and histories of clients."""
 
+import re
 from collections import defaultdict, deque
 from collections.abc import Hashable
 from contextlib import suppress
@@ -207,12 +208,17 @@ def history_page(judgement: HistoryJudgement) -> Page:
         if judgement.rejection and call.number == scene.impossible and at >= (call.completed or 0):
             step.notes = [Note(rule, "This is impossible", judgement.rejection.reason, [(step.lane, 0)])]
             page.paragraphs.append(f"Step {len(page.steps)} is impossible: {judgement.rejection.reason}.")
+    if judgement.anomaly and judgement.anomaly.cycle:
+        steps = {str(events[at].line): n for n, at in enumerate(sorted(events), 1) if at == events[at].invoked}
+        for line in judgement.anomaly.cycle:
+            text = re.sub(r"line (\d+)", lambda found: f"step {steps.get(found[1])}", line, count=2)
+            page.paragraphs.append(text[0].upper() + text[1:])
     left_out = len(scene.calls) - len(calls)
     page.paragraphs.append(
         "A bar is an operation."
         + " The numbers are an order in which they can take effect." * bool(order)
         + " The operations in bold contradict each other." * bool(scene.needed)
         + f" Not drawn: {left_out:,} without an answer, which this order does not need." * bool(left_out)
-        + f" {scene.left_out:,} more operations do not fit on the page." * bool(scene.left_out)
+        + f" Other operations, not drawn: {scene.left_out:,}." * bool(scene.left_out)
     )
     return page

@@ -3,11 +3,8 @@
 No cell names a server, so symmetry is kept. An event that never happens fits every cell.
 """
 
-import inspect
-import sys
 from dataclasses import dataclass, replace
 from itertools import groupby, product
-from pathlib import Path
 from typing import Any
 
 from raftcheck.explore import Mode, Result, explore
@@ -17,9 +14,8 @@ from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.failures import availability
 from raftcheck.raft.process import Node
 from raftcheck.raft.properties import raft_properties
-from raftcheck.raft.rules import variant_named
+from raftcheck.raft.rules import code_of, variant_named
 from raftcheck.raft.system import LIMITED_BY, History, Notice, Observer, raft_system
-from raftcheck.tasks import digest_of, source_digest
 
 COUNTS = ("requests", "crashes", "changes")
 """The events by whose terms a check is divided, in this order."""
@@ -58,13 +54,6 @@ class CellObserver(NoticingScenario):
         if count and self._terms.get((count, getattr(history, count)), term) != term:
             return FORBID
         return self._observer.update(history, noticed)
-
-
-def code_of(variant: str | None) -> str:
-    """Return a hash of raftproof's code, and of the Python files in the folders of a variant's classes."""
-    classes = [each for each in variant_named(variant).__mro__ if hasattr(sys.modules[each.__module__], "__file__")]
-    folders = dict.fromkeys(Path(inspect.getfile(each)).parent for each in classes)
-    return source_digest() + digest_of(file for folder in folders for file in sorted(folder.glob("*.py")))
 
 
 @dataclass(frozen=True)

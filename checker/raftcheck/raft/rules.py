@@ -4,13 +4,19 @@ The name of a variant is that of a mutant, that of own rules, or "mutant+module:
 """
 
 import sys
+import sysconfig
 from importlib import import_module
 from pathlib import Path
+from types import ModuleType
 
 from raftcheck.explore.semantics import describe
 from raftcheck.model import ModelError
 from raftcheck.raft.mutants import mutant_named
+from raftcheck.tasks import PACKAGES, digest_of, source_digest
 from raftimpl.core.raft import Raft
+
+DIGESTS: dict[ModuleType, str] = {}
+"""The hashes of modules as they were at their import."""
 
 
 def variant_name(mutant: str | None, rules: str | None) -> str | None:
@@ -49,6 +55,29 @@ def variant_named(name: str | None) -> type[Raft]:
     return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
 
 
+def code_of(variant: str | None) -> str:
+    """Return a hash of the code of raftproof and of a variant. Raises ModelError."""
+    if not (rules := split_name(variant)[1]):
+        return source_digest()
+    import_rules(rules)
+    return source_digest() + import_with_digest(rules.partition(":")[0])[1]
+
+
+def import_with_digest(name: str) -> tuple[ModuleType, str]:
+    """Import a module; also return a hash of its file and of those that it imports, except installed libraries."""
+    before = set(sys.modules)
+    module = import_module(name)
+    if module not in DIGESTS:
+        libraries = tuple(sysconfig.get_path(kind) for kind in ("stdlib", "purelib", "platlib"))
+        files = []
+        for each in sorted({name, *sys.modules.keys() - before}):
+            file, package = getattr(sys.modules[each], "__file__", None) or "", each.partition(".")[0]
+            is_own = package == name.partition(".")[0] or not file.startswith(libraries)
+            files += [Path(file)] if is_own and package not in PACKAGES and Path(file).is_file() else []
+        DIGESTS[module] = digest_of(files)
+    return module, DIGESTS[module]
+
+
 def import_rules(name: str) -> type[Raft]:
     """Import a class, from an installed module or from the current folder. Raises ModelError."""
     module, _, attribute = name.partition(":")
@@ -57,7 +86,7 @@ def import_rules(name: str) -> type[Raft]:
     if str(Path.cwd()) not in sys.path:
         sys.path.append(str(Path.cwd()))
     try:
-        loaded = import_module(module)
+        loaded, _ = import_with_digest(module)
         found = getattr(loaded, attribute, None)
         if isinstance(found, type) and issubclass(found, Raft):
             found(3, 1, spares=0, pre_vote=False)  # all commands call the constructor like this

@@ -48,7 +48,7 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     for bad in ("[", "1 2", "", "]["):
         assert main([*command, "--initial", bad]) == 2
         assert capsys.readouterr().err.startswith(
-            ff"raftproof: {tmp_path}/history.edn: invalid --initial {bad!r}: expected a value as in the history"
+            f"raftproof: {tmp_path}/history.edn: invalid --initial {bad!r}: expected a value as in the history"
         )
 
 

@@ -86,8 +86,8 @@ class DependencyGraph:
             cyclic = [part for part in nx.strongly_connected_components(self._graph) if len(part) > 1]
             if cyclic := cyclic + [{moment} for moment in nx.nodes_with_selfloops(self._graph)]:
                 closing = sorted(self._graph.subgraph(min(cyclic, key=len)).edges(keys=True))[:100]
-                closing.sort(key=lambda edge: edge[2].kind == "rw")
-                yield self._anomaly([min((self._cycle(edge) for *_, edge in closing), key=len)])
+                cycles = [self._cycle(edge) for *_, edge in closing]
+                yield self._anomaly([min(cycles, key=lambda cycle: (len(cycle), sum(e.kind == "rw" for e in cycle)))])
                 return
         self._rank = {moment: rank for rank, moment in enumerate(nx.lexicographical_topological_sort(self._graph))}
         is_execution = False
