@@ -142,7 +142,8 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
         is_allowed = is_linearizable(model, calls)
-    assert judgement.answer == ("undecided" if not calls else "accept" if is_allowed else "reject"), str(judgement)
+    is_empty = not any(call.completed or model not in TRANSACTIONS for call in calls)
+    assert judgement.answer == ("undecided" if is_empty else "accept" if is_allowed else "reject"), str(judgement)
     return judgement.answer
 
 

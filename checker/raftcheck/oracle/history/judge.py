@@ -207,8 +207,8 @@ def with_anomaly(
                 return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
     except LimitError as limit:
         return replace(judgement, checked=0, why=f"stopped at {limit}")
-    if judgement.consistency == INVARIANTS and all(call.result in (None, UNKNOWN) for call in judgement.history.calls):
-        return replace(judgement, checked=0, why="the history has no read that could break an invariant")
+    if judgement.consistency != LINEARIZABLE and all(call.result in (None, UNKNOWN) for call in judgement.history.calls):
+        return replace(judgement, checked=0, why="the history has no completed read or transaction")
     return judgement
 
 
