@@ -207,7 +207,9 @@ def with_anomaly(
                 return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
     except LimitError as limit:
         return replace(judgement, checked=0, why=f"stopped at {limit}")
-    if judgement.consistency != LINEARIZABLE and all(call.result in (None, UNKNOWN) for call in judgement.history.calls):
+    if judgement.consistency != LINEARIZABLE and all(
+        call.result in (None, UNKNOWN) for call in judgement.history.calls
+    ):
         return replace(judgement, checked=0, why="the history has no completed read or transaction")
     return judgement
 
