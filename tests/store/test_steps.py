@@ -1,16 +1,31 @@
-"""Reads in steps see one revision; transactions without reads make the same changes."""
+"""Reads see one revision, while they or writes take steps; transactions without reads make the same changes."""
 
 from collections.abc import Sequence
 from contextlib import suppress
+from itertools import pairwise
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
-from raftimpl.store import contents, errors
+from raftimpl.store import contents, errors, operations
 from raftimpl.store.contents import Steps, result_of
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Compact, DeleteRange, Put, Range, SortOrder, SortTarget, Txn, Write
+from raftimpl.store.requests import (
+    Compact,
+    Compare,
+    CompareResult,
+    CompareTarget,
+    DeleteRange,
+    LeaseGrant,
+    LeaseRevoke,
+    Put,
+    Range,
+    SortOrder,
+    SortTarget,
+    Txn,
+    Write,
+)
 from raftimpl.store.store import Store
 from tests.store.helpers import answer, ask, snapshot_of, store_after
 from tests.store.strategies import READS, WRITES
@@ -106,3 +121,53 @@ def test_the_work_of_a_transaction_is_estimated_before() -> None:
     assert store.work_of(old_count) > 5000
     inner = Txn(success=(old_count,) * 10)
     assert store.work_of(Txn(success=(Put(b"a"),), failure=(inner,) * 10)) > 500_000
+
+
+def observed(store: Store, reads: Sequence[Range | Txn]) -> list[object]:
+    return [snapshot_of(store), store.keys_of_lease(1), *(ask(store, read) for read in reads)]
+
+
+LEASED = [LeaseGrant(1, 60), Put(b"a", lease=1), Put(b"b", lease=1)]
+ALL_READS = [Range(b"a", b"z"), Txn((Compare(CompareResult.EQUAL, CompareTarget.VERSION, b"a", 1),))]
+
+
+@example([*LEASED, LeaseRevoke(1), Put(b"c"), Compact(5), Put(b"a"), DeleteRange(b"a", b"z")], ALL_READS)
+@example([*LEASED, Txn(success=(DeleteRange(b"a", b"c"), Put(b"d", lease=1)))], ALL_READS)
+@given(st.lists(WRITES, min_size=10, max_size=30), st.lists(READS, max_size=4))
+def test_unfinished_writes_and_uncollected_garbage_are_invisible(
+    writes: Sequence[Write], reads: Sequence[Range | Txn]
+) -> None:
+    at_once = Store()
+    in_steps = Store()
+
+    def observing(steps: Steps[object]) -> Steps[object]:
+        while True:
+            try:
+                next(steps)
+            except StopIteration as end:
+                return end.value
+            assert observed(in_steps, reads) == observed(at_once, reads)
+            yield
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(contents, "STEP", 1)
+        patch.setattr(operations, "STEP", 1)
+        collector = in_steps.collect_garbage()
+        for write in writes:
+            assert answer(result_of, observing(in_steps.apply_in_steps(write))) == answer(at_once.apply, write)
+            assert in_steps.size == at_once.size
+            if next(collector, "done") == "done":
+                collector = in_steps.collect_garbage()
+        result_of(observing(collector))
+    assert vars(in_steps._contents) == vars(at_once._contents)
+
+
+@pytest.mark.parametrize("deletion", [DeleteRange(b"0", b"a"), Txn(success=(DeleteRange(b"0", b"a"),)), LeaseRevoke(1)])
+def test_no_step_deletes_or_frees_many_keys(deletion: Write) -> None:
+    store = store_after(LeaseGrant(1, 60), *(Put(b"%d" % number, lease=1) for number in range(2_000)))
+    keys = [2_000, *(len(store._contents.keys) for _ in store.apply_in_steps(deletion)), 0]
+    store.apply(Put(b"z"))
+    result_of(store.apply_in_steps(Compact(store.revision)))
+    deleted = [2_000, *(len(store._contents.deleted) for _ in store.collect_garbage()), 0]
+    for counts in (keys, deleted):
+        assert max(before - after for before, after in pairwise(counts)) <= contents.STEP

@@ -101,7 +101,7 @@ class KV:
             asyncio.get_running_loop().call_later(PAUSE_RATIO * work * KEY_S, self._large_txn.release)
 
     async def compact(self, message: rpc.CompactionRequest) -> rpc.CompactionResponse:
-        """Compact old revisions. They are removed before the response, `physical` or not."""
+        """Compact old revisions. They stop counting for the quota before the response, `physical` or not."""
         response = await self._backend.write(Compact(message.revision))
         return rpc.CompactionResponse(header=header(self._backend, response.revision))
 

@@ -78,7 +78,7 @@ class Lease:
             response.grantedTTL = lease.ttl
         if lease and message.keys:
             await turn()  # there may be many
-            response.keys.extend(sorted(lease.keys))
+            response.keys.extend(self._backend.store.keys_of_lease(message.ID))
         return response
 
     async def leases(self, _: rpc.LeaseLeasesRequest) -> rpc.LeaseLeasesResponse:

@@ -3,9 +3,13 @@
 `current` contains the latest version of each key. Older versions are in the history: each change contains the previous
 version, and each key has a list of its changes, so a binary search finds its version at any revision. A compaction
 removes the oldest changes.
+
+A write of many keys takes many steps, and reads happen between them. They read at `revision`, so they do not see its
+uncommitted changes.
 """
 
-from bisect import bisect_right
+from array import array
+from bisect import bisect_left, bisect_right
 from collections.abc import Generator, Iterator
 from heapq import merge
 from itertools import chain, islice
@@ -117,12 +121,17 @@ class Contents:
         self.leases = Leases()
         self.alarms: frozenset[int] = frozenset()
         self._changes_of: dict[bytes, list[Event]] = {}
-        self._uncommitted: list[Event] = []
+        self.uncommitted: list[Event] = []
+        """The changes of the write in progress."""
+        self.garbage: list[tuple[Event, ...]] = []
+        """Compacted revisions whose changes are still in the lists of their keys. No read can reach them."""
+        self._freed_bytes = array("q")  # for each revision in the history: the bytes that its compaction frees
+        self._uncommitted_freed_bytes = 0
 
     @property
     def newest(self) -> int:
         """The newest readable revision, including uncommitted changes."""
-        return self.revision + 1 if self._uncommitted else self.revision
+        return self.revision + 1 if self.uncommitted else self.revision
 
     @property
     def first_revision(self) -> int:
@@ -146,14 +155,19 @@ class Contents:
 
     def commit(self) -> None:
         """Commit the changes since the last commit, if any, as the next revision."""
-        if self._uncommitted:
-            self.history.append(tuple(self._uncommitted))
-            self._uncommitted.clear()
+        if self.uncommitted:
+            self.history.append(tuple(self.uncommitted))
+            self.uncommitted.clear()
+            self._freed_bytes.append(self._uncommitted_freed_bytes)
+            self._uncommitted_freed_bytes = 0
             self.revision += 1
 
-    def roll_back(self) -> None:
-        while self._uncommitted:
-            event = self._uncommitted.pop()
+    def roll_back(self) -> Steps[None]:
+        self._uncommitted_freed_bytes = 0
+        while self.uncommitted:
+            if len(self.uncommitted) % STEP == 0:
+                yield
+            event = self.uncommitted.pop()
             key = event.kv.key
             changes = self._changes_of[key]
             changes.pop()
@@ -168,36 +182,46 @@ class Contents:
         self._replace(kv.key, None, kv)
 
     def compact(self, revision: int) -> None:
-        """Remove the versions that were replaced before a revision. Takes time proportional to their number.
+        """Make the versions that were replaced before a revision unreadable; `collect_garbage` frees their memory.
 
         The changes of the revision itself remain, so that a watch can start there.
         """
-        forgotten = self.history[: max(0, revision - self.first_revision)]
-        del self.history[: len(forgotten)]
+        count = max(0, revision - self.first_revision)
+        self.garbage += self.history[:count]
+        self.size -= sum(self._freed_bytes[:count])
+        del self.history[:count]
+        del self._freed_bytes[:count]
         self.set_compact_revision(revision)
-        counts: dict[bytes, int] = {}
-        for event in chain.from_iterable(forgotten):
-            self.size -= freed_by(event)
-            counts[event.kv.key] = counts.get(event.kv.key, 0) + 1
-        for key, count in counts.items():
-            changes = self._changes_of[key]
-            if count < len(changes):
-                del changes[:count]
-                continue
+
+    def collect_garbage(self) -> Steps[None]:
+        """Free the memory of compacted versions. The store may change between the steps."""
+        while self.garbage:
+            events = list(self.garbage.pop())  # a list, so that a large revision is also freed step by step
+            while events:
+                self._forget_compacted_changes(events.pop().kv.key)
+                if len(events) % STEP == 0:
+                    yield
+
+    def _forget_compacted_changes(self, key: bytes) -> None:
+        changes = self._changes_of.get(key)
+        if changes is None:
+            return
+        del changes[: bisect_left(changes, self.first_revision, key=mod_revision)]
+        if not changes:
             del self._changes_of[key]
-            if key not in self.current:
-                self.deleted.remove(key)
+            self.deleted.discard(key)
 
     def set_compact_revision(self, revision: int) -> None:
         """Count the versions that this revision has replaced as free: a deletion and its compaction must make space."""
         self.compact_revision = revision
         is_known = self.history and self.first_revision == revision
-        self.obsolete_size = sum(map(freed_by, self.history[0])) if is_known else 0
+        self.obsolete_size = self._freed_bytes[0] if is_known else 0
 
     def _change(self, event: Event) -> None:
         key = event.kv.key
         self._changes_of.setdefault(key, []).append(event)
-        self._uncommitted.append(event)
+        self.uncommitted.append(event)
+        self._uncommitted_freed_bytes += freed_by(event)
         self.size += size_of(event.kv)
         self._replace(key, event.prev_kv, None if event.is_deletion else event.kv)
 
@@ -235,6 +259,14 @@ class Contents:
         if not range_end:
             return iter([self.current[key]] if key in self.current else [])
         return map(self.current.__getitem__, self.keys.islice(*self._slice(self.keys, key, range_end)))
+
+    def committed_range(self, key: bytes, range_end: bytes) -> Iterator[KeyValue]:
+        """Like `current_range`, but without the changes of the write in progress."""
+        if not self.uncommitted:
+            return self.current_range(key, range_end)
+        range_end = range_end or key + b"\0"
+        keys = merge(*(each.islice(*self._slice(each, key, range_end)) for each in (self.keys, self.deleted)))
+        return (kv for each in keys if (kv := self.at(each, self.revision)))
 
     def max_keys(self, key: bytes, range_end: bytes) -> int:
         """Return an upper bound on the number of keys in a range, at any readable revision; fast."""
@@ -292,16 +324,18 @@ class Contents:
         if revision >= self.newest:
             return count
         changed_at = max(0, revision + 1 - self.first_revision)
-        if len(self.history) - changed_at > self.max_keys(key, range_end):
+        most = self.max_keys(key, range_end)
+        if len(self.history) - changed_at + len(self.uncommitted) > most:
             return None
-        since = [*self.history[changed_at:], tuple(self._uncommitted)]
+        since = [*self.history[changed_at:], tuple(self.uncommitted)]
         before: dict[bytes, bool] = {}
         after: dict[bytes, bool] = {}
-        for number, events in enumerate(since):
-            for event in events:
-                if key <= event.kv.key and (event.kv.key < range_end or range_end == b"\0"):
-                    before.setdefault(event.kv.key, event.prev_kv is not None)
-                    after[event.kv.key] = not event.is_deletion
+        for number, event in enumerate(chain.from_iterable(since)):
+            if number > most:
+                return None
+            if key <= event.kv.key and (event.kv.key < range_end or range_end == b"\0"):
+                before.setdefault(event.kv.key, event.prev_kv is not None)
+                after[event.kv.key] = not event.is_deletion
             if number % STEP == STEP - 1:
                 yield
         return count - sum(after.values()) + sum(before.values())

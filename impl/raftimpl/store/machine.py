@@ -11,6 +11,7 @@ from typing import NamedTuple
 
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
+from raftimpl.store.contents import Steps, result_of
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Member, MemberChange, Response, StoreMessage, Write
 from raftimpl.store.snapshots import Sessions, decode_frames, encode_frame, from_records
@@ -67,9 +68,18 @@ class Machine:
     def apply(
         self, index: int, command: bytes | None, with_reads: bool = True, configuration: Configuration | None = None
     ) -> Applied | None:
+        """Apply a log entry without interruption; see `apply_in_steps`."""
+        applied = result_of(self.apply_in_steps(index, command, with_reads, configuration))
+        result_of(self.store.collect_garbage())
+        return applied
+
+    def apply_in_steps(
+        self, index: int, command: bytes | None, with_reads: bool = True, configuration: Configuration | None = None
+    ) -> Steps[Applied | None]:
         """Apply the log entry at an index, which must be the next; `command` is None for a no-op.
 
-        `configuration` is that of an entry that changes it. Its command is a MemberChange.
+        `configuration` is that of an entry that changes it. Its command is a MemberChange. Between the steps, the store
+        may be read, but `to_snapshot` must not be called.
 
         Without `with_reads`, the ranges of transactions are not read: no client of this server waits for the results.
 
@@ -79,10 +89,15 @@ class Machine:
         """
         if index != self.applied_index + 1:
             raise InvariantViolationError(f"cannot apply entry {index} after entry {self.applied_index}")
-        self.applied_index = index
-        if configuration is not None:
+        applied = None
+        if configuration is None:
+            applied = yield from self._apply_batch(command, with_reads)
+        else:
             self._change_member(index, command, configuration)
-            return None
+        self.applied_index = index
+        return applied
+
+    def _apply_batch(self, command: bytes | None, with_reads: bool) -> Steps[Applied | None]:
         try:
             batch = decode_batch(command or b"")
         except MalformedInputError:
@@ -93,8 +108,13 @@ class Machine:
         if last and number <= last:
             return Applied(batch.origin, *number, (), is_repeated=True)
         self.sessions[batch.origin] = number
-        answers = tuple(self._answer(request, with_reads) for request in batch.requests)
-        return Applied(batch.origin, *number, answers, is_repeated=False)
+        answers: list[Response | RequestError] = []
+        for request in batch.requests:
+            try:
+                answers.append((yield from self.store.apply_in_steps(request, with_reads)))
+            except RequestError as error:
+                answers.append(error.with_traceback(None))  # a traceback would keep the objects in its frames alive
+        return Applied(batch.origin, *number, tuple(answers), is_repeated=False)
 
     def _change_member(self, index: int, command: bytes | None, configuration: Configuration) -> None:
         """Update the data of a member. Of two concurrent updates, the second has no effect."""
@@ -106,12 +126,6 @@ class Machine:
             number: self.members[number] for number in sorted(self.members) if number in configuration.members
         }
         self.last_change = index
-
-    def _answer(self, request: Write, with_reads: bool) -> Response | RequestError:
-        try:
-            return self.store.apply(request, with_reads)
-        except RequestError as error:
-            return error.with_traceback(None)  # a traceback would keep the objects in its frames alive
 
     def to_snapshot(self) -> Iterator[bytes]:
         """Return the encoded state, in pieces of limited size. Equal machines have equal encodings.

@@ -67,11 +67,14 @@ def _require_key(contents: Contents, request: api.Put) -> None:
         raise errors.key_not_found()
 
 
-def delete_range(contents: Contents, request: api.DeleteRange) -> api.DeleteRangeResponse:
-    before = tuple(contents.current_range(request.key, request.range_end))
-    for kv in before:
-        contents.delete(kv.key)
-    return api.DeleteRangeResponse(contents.newest, len(before), before if request.prev_kv else ())
+def delete_range(contents: Contents, request: api.DeleteRange) -> Steps[api.DeleteRangeResponse]:
+    before: list[api.KeyValue] = []
+    while part := list(islice(contents.current_range(request.key, request.range_end), STEP)):
+        for kv in part:
+            contents.delete(kv.key)
+        before += part
+        yield
+    return api.DeleteRangeResponse(contents.newest, len(before), tuple(before) if request.prev_kv else ())
 
 
 def compact(contents: Contents, request: api.Compact) -> api.EmptyResponse:
@@ -92,15 +95,18 @@ def grant_lease(contents: Contents, request: api.LeaseGrant) -> api.LeaseRespons
     return api.LeaseResponse(contents.revision, request.id, contents.leases[request.id].ttl)
 
 
-def revoke_lease(contents: Contents, request: api.LeaseRevoke | api.LeaseExpire) -> api.EmptyResponse:
+def revoke_lease(contents: Contents, request: api.LeaseRevoke | api.LeaseExpire) -> Steps[api.EmptyResponse]:
     """Remove a lease and delete its keys, in order, at one revision.
 
     Raises RequestError if the lease does not exist.
     """
     if request.id not in contents.leases:
         raise errors.lease_not_found()
-    for key in sorted(contents.leases[request.id].keys):
-        contents.delete(key)
+    keys = yield from _merge_sort(list(contents.leases[request.id].keys))
+    while part := list(islice(keys, STEP)):
+        for key in part:
+            contents.delete(key)
+        yield
     del contents.leases[request.id]
     return api.EmptyResponse(contents.newest)
 
@@ -113,12 +119,12 @@ def keep_lease_alive(contents: Contents, request: api.LeaseKeepAlive) -> api.Lea
     return api.LeaseResponse(contents.revision, request.id, lease.ttl if lease else 0)
 
 
-def expire_lease(contents: Contents, request: api.LeaseExpire) -> api.EmptyResponse:
+def expire_lease(contents: Contents, request: api.LeaseExpire) -> Steps[api.EmptyResponse]:
     """Remove a lease, unless it was renewed or no longer exists: then nothing changes."""
     lease = contents.leases.get(request.id)
     if not lease or lease.renewal != request.renewal:
         return api.EmptyResponse(contents.revision)
-    return revoke_lease(contents, request)
+    return (yield from revoke_lease(contents, request))
 
 
 def alarm(contents: Contents, request: api.Alarm) -> api.EmptyResponse:
@@ -126,17 +132,30 @@ def alarm(contents: Contents, request: api.Alarm) -> api.EmptyResponse:
     return api.EmptyResponse(contents.revision)
 
 
-WRITES: dict[type, Callable[[Contents, Any], Any]] = {
+SMALL_WRITES: dict[type, Callable[[Contents, Any], Any]] = {
     api.Put: put,
-    api.DeleteRange: delete_range,
     api.Alarm: alarm,
     api.Compact: compact,
     api.LeaseGrant: grant_lease,
-    api.LeaseRevoke: revoke_lease,
     api.LeaseKeepAlive: keep_lease_alive,
+}
+
+DELETIONS: dict[type, Callable[[Contents, Any], Steps[Any]]] = {
+    api.DeleteRange: delete_range,
+    api.LeaseRevoke: revoke_lease,
     api.LeaseExpire: expire_lease,
 }
-"""All writes but transactions."""
+"""A small request can delete any number of keys, so these writes take steps."""
+
+
+def write(contents: Contents, request: api.Write, with_reads: bool = True) -> Steps[Any]:
+    """Execute any write, and return its response. No other write may happen between the steps."""
+    if small := SMALL_WRITES.get(type(request)):
+        return small(contents, request)
+    if isinstance(request, api.Txn):
+        return (yield from run_transaction(contents, request, with_reads=with_reads))
+    return (yield from DELETIONS[type(request)](contents, request))
+
 
 # Ranges
 
@@ -206,12 +225,18 @@ def _sorted(request: api.Range, kvs: list[api.KeyValue]) -> Steps[list[api.KeyVa
     if request.sort_target is api.SortTarget.KEY and request.sort_order is not api.SortOrder.DESCEND:
         return kvs
     key, is_reverse = attrgetter(api.FIELDS[request.sort_target.name]), request.sort_order is api.SortOrder.DESCEND
-    runs = []
-    for start in range(0, len(kvs), STEP):
-        runs.append(sorted(kvs[start : start + STEP], key=key, reverse=is_reverse))
-        yield
+    in_order = yield from _merge_sort(kvs, key, is_reverse)
     most = min(request.limit, len(kvs)) + 1 if request.limit > 0 else None
-    return (yield from _collected(islice(merge(*runs, key=key, reverse=is_reverse), most)))
+    return (yield from _collected(islice(in_order, most)))
+
+
+def _merge_sort(items: list[Any], key: Any = None, reverse: bool = False) -> Steps[Iterator[Any]]:
+    """Like `sorted`, but sort short runs in steps, and return an iterator that merges them."""
+    runs = []
+    for start in range(0, len(items), STEP):
+        runs.append(sorted(items[start : start + STEP], key=key, reverse=reverse))
+        yield
+    return iter(merge(*runs, key=key, reverse=reverse))
 
 
 def _collected(kvs: Iterator[api.KeyValue]) -> Steps[list[api.KeyValue]]:
@@ -254,7 +279,7 @@ def run_transaction(
             _require_lease(contents, operation)
     for operation in operations:
         if isinstance(operation, api.Range) and operation.revision:
-            readable_revision(contents, operation.revision, contents.newest)
+            readable_revision(contents, operation.revision, contents.revision)
             if operation.revision < contents.compact_revision:  # as in etcd, also for a negative one
                 raise errors.compacted()
     responses = yield from _execute(contents, branch, newest, with_reads)
@@ -285,7 +310,7 @@ def _execute(
             inner = yield from _execute(contents, step, newest, with_reads)
             responses.append(api.TxnResponse(0, step.succeeded, inner))
         elif not isinstance(step, api.Range):
-            responses.append(WRITES[type(step)](contents, step))
+            responses.append((yield from write(contents, step)))
         elif with_reads:
             responses.append((yield from read_range(contents, step, newest or contents.newest)))
         else:
@@ -315,7 +340,7 @@ def _holds(contents: Contents, compare: api.Compare) -> bool:
     expected = bytes if compare.target is api.CompareTarget.VALUE else int
     given = compare.value if isinstance(compare.value, expected) else expected()
     holds, found = COMPARISONS[compare.result], attrgetter(api.FIELDS[compare.target.name])
-    kvs = contents.current_range(compare.key, compare.range_end)
+    kvs = contents.committed_range(compare.key, compare.range_end)
     first = next(kvs, None)
     if first is None:
         return compare.target is not api.CompareTarget.VALUE and holds(found(ABSENT), given)

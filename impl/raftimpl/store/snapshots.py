@@ -138,6 +138,7 @@ class StoreSnapshot:
         self._deleted = list(contents.deleted)
         self._current = contents.current.copy()
         self._history = contents.history.copy()
+        self._uncommitted = contents.uncommitted.copy()
 
     def chunks(self) -> Iterator[bytes]:
         """Yield the encoded store in pieces of about PIECE_BYTES. Equal stores have equal encodings."""
@@ -171,10 +172,10 @@ class StoreSnapshot:
 
     def _base(self) -> Iterator[KeyValue]:
         before: dict[bytes, KeyValue | None] = {}
-        for event in chain.from_iterable(self._history):
+        for event in chain(chain.from_iterable(self._history), self._uncommitted):
             before.setdefault(event.kv.key, event.prev_kv)
         for key in merge(self.keys, self._deleted):
-            kv = before[key] if key in before else self._current[key]
+            kv = before[key] if key in before else self._current.get(key)
             if kv is not None:
                 yield kv
 

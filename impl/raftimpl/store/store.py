@@ -41,25 +41,35 @@ class Store:
         return self._contents.alarms
 
     def apply(self, request: Write, with_reads: bool = True) -> Response:
+        """Apply a write without interruption; see `apply_in_steps`."""
+        response = result_of(self.apply_in_steps(request, with_reads))
+        result_of(self.collect_garbage())
+        return response
+
+    def apply_in_steps(self, request: Write, with_reads: bool = True) -> Steps[Response]:
         """Apply a write. Raises RequestError if it is refused; then nothing changes.
 
-        A compaction takes time proportional to the versions it removes, other writes to the number of their keys.
+        Between the steps, no other write may start, and readers see the store as it was before.
         Without `with_reads`, the ranges of a transaction are not read: no client waits for the results.
         """
         check(request)
         if self._contents.alarms and added_bytes(request):
             raise errors.no_space()
         try:
-            response: Response
-            if isinstance(request, Txn):
-                response = result_of(operations.run_transaction(self._contents, request, with_reads=with_reads))
-            else:
-                response = operations.WRITES[type(request)](self._contents, request)
+            response: Response = yield from operations.write(self._contents, request, with_reads)
         except RequestError:
-            self._contents.roll_back()
+            yield from self._contents.roll_back()
             raise
         self._contents.commit()
         return response
+
+    @property
+    def has_garbage(self) -> bool:
+        return bool(self._contents.garbage)
+
+    def collect_garbage(self) -> Steps[None]:
+        """Free the memory of compacted versions. Reads and writes may happen between the steps."""
+        return self._contents.collect_garbage()
 
     def read(self, request: Range | Txn) -> RangeResponse | TxnResponse:
         """Return the response to a request that only reads (`is_read_only`). Raises RequestError if it is refused."""
@@ -75,7 +85,7 @@ class Store:
             raise TypeError("expected a transaction without writes")
         read: Any = operations.read_range if isinstance(request, Range) else operations.run_transaction
         while True:
-            newest = self._contents.newest
+            newest = self._contents.revision
             try:
                 return (yield from read(self._contents, request, newest))  # type: ignore[no-any-return]
             except RequestError:
@@ -109,6 +119,14 @@ class Store:
 
     def lease(self, id: int) -> Lease | None:
         return self._contents.leases.get(id)
+
+    def keys_of_lease(self, id: int) -> list[bytes]:
+        """Return the sorted keys of a lease, without the changes of the write in progress."""
+        contents = self._contents
+        keys = contents.leases[id].keys if id in contents.leases else set()
+        changed = {event.kv.key for event in contents.uncommitted}
+        before = {key for key in changed if (kv := contents.at(key, contents.revision)) and kv.lease == id}
+        return sorted((keys - changed) | before)
 
     def leases(self) -> Sequence[int]:
         return tuple(self._contents.leases)
