@@ -240,9 +240,9 @@ def test_progress_is_not_told_where_events_were() -> None:
         backend.apply(Put(b"a"))
         hub.when_synced(stream.send_progress)
         await eventually(lambda: len(sent) == 2)
-        assert [(response.watch_id, len(response.events)) for _, response in sent] == [(0, 1), (1, 1)]
+        assert [(each.message.watch_id, len(each.events)) for each in sent] == [(0, 1), (1, 1)]
         hub.when_synced(stream.send_progress)
-        assert [(response.watch_id, response.header.revision) for _, response in sent][2:] == [(0, 2)]
+        assert [(each.message.watch_id, each.message.header.revision) for each in sent][2:] == [(0, 2)]
         stream.close()
         await hub.stop()
 

@@ -57,7 +57,10 @@ class ApiServer:
         self._tls = tls
         self._hub = WatchHub(backend)
         self._monitors: list[Connections] = []
-        kv, watch = KV(backend, options), Watch(backend, self._hub, options)
+        self._connections = Connections(self._answer, self._accept)
+        self._connections.budgets.max_body_bytes = 2 * options.max_message_bytes
+        kv = KV(backend, options)
+        watch = Watch(backend, self._hub, options, self._connections.budgets)
         services = kv, watch, Lease(backend), Cluster(backend), Auth(backend), Maintenance(backend)
         self.methods = [method for service in services for method in methods_of(service)]
         self.methods += methods_of(Lock(backend, kv, watch), lock_pb2)
@@ -69,8 +72,6 @@ class ApiServer:
         }
         self._leadership = Leadership(backend)
         self._gateway = Gateway(self.methods, self._leadership)
-        self._connections = Connections(self._answer, self._accept)
-        self._connections.budgets.max_body_bytes = 2 * options.max_message_bytes
         self._metrics = Metrics(backend, self.methods, self._connections, watch)
 
     def _accept(self, connection: Http2Connection, stream: Stream, headers: Headers) -> StreamHandler:

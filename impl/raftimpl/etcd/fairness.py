@@ -6,14 +6,14 @@ and takes much longer than a slice, all large work pauses for several times as l
 """
 
 import asyncio
-from collections.abc import Callable, Generator
+from collections.abc import AsyncIterator, Callable, Generator
+from contextlib import asynccontextmanager, nullcontext
 from contextvars import ContextVar
 from math import inf
-from time import perf_counter
 from typing import TypeVar
 from weakref import WeakKeyDictionary
 
-from raftimpl.http2.budgets import Turns
+from raftimpl.http2.budgets import SMALL_RESPONSE_BYTES, SharedBudgets, Turns
 from raftimpl.http2.transport import Http2Connection
 
 Result = TypeVar("Result")
@@ -44,13 +44,14 @@ class Pace:
     """Ends a slice after SLICE_S. Small work is not divided."""
 
     def __init__(self, is_small: bool = False) -> None:
-        self._end = inf if is_small else perf_counter() + SLICE_S
+        self._now = asyncio.get_running_loop().time  # so a simulation does not depend on the real clock
+        self._end = inf if is_small else self._now() + SLICE_S
 
     async def step(self) -> None:
         """Return at once, or wait for the next turn if the slice is over."""
-        if perf_counter() > self._end:
+        if self._now() > self._end:
             await turn()
-            self._end = perf_counter() + SLICE_S
+            self._end = self._now() + SLICE_S
 
 
 async def in_slices(work: Generator[None, None, Result]) -> Result:
@@ -88,3 +89,28 @@ async def wait_for_capacity(is_large: bool = False) -> None:
         await lock.acquire()
         task.add_done_callback(lambda _: lock.release())
     await connection.wait_for_capacity()
+
+
+RESERVATIONS: WeakKeyDictionary[Http2Connection, asyncio.Lock] = WeakKeyDictionary()
+"""Held by the stream that waits for memory, so that the many streams of one connection cannot take all of it."""
+
+
+@asynccontextmanager
+async def reserved_memory(budgets: SharedBudgets | None, size: int) -> AsyncIterator[None]:
+    """Wait until there is memory for a message of `size` bytes; count it while the block builds and sends it.
+
+    Every loop that passes such messages on must delete its variable before it waits for the next one. Otherwise each
+    idle stream would keep its last message, outside of all budgets.
+    """
+    if budgets is None or size <= SMALL_RESPONSE_BYTES:
+        yield
+        return
+    connection = CONNECTION.get()
+    async with RESERVATIONS.setdefault(connection, asyncio.Lock()) if connection else nullcontext():
+        await wait_for_capacity()
+        await turn()
+        await budgets.reserve(size)
+    try:
+        yield
+    finally:
+        budgets.count_responses(-size)

@@ -136,6 +136,7 @@ class Gateway:
             async with aclosing(responses):
                 async for response in responses:
                     yield b'{"result":%b}\n' % await body_of(response)
+                    del response  # see `reserved_memory`
         except RequestError as refusal:
             method.count(refusal.code)
             status = STATUSES.get(refusal.code, HTTPStatus.INTERNAL_SERVER_ERROR)

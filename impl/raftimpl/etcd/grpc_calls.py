@@ -155,7 +155,8 @@ class Call(StreamHandler):
     def _encoded(self, message: Message) -> bytes:
         """Return a message with its prefix of flag and length. Raises RequestError if there is no memory for it."""
         data = message.SerializeToString()
-        if not self.connection.shared.may_send(len(data)):
+        is_reserved = self._method.kind is CallKind.BOTH_STREAM  # watches wait for memory instead
+        if not (is_reserved or self.connection.shared.may_send(len(data))):
             raise errors.too_many_requests()
         return b"\0" + len(data).to_bytes(4, "big") + data
 
@@ -198,6 +199,7 @@ class StreamCall(Call):
                 if not self.stream.is_answering:
                     self.stream.send_head(HEAD)
                 self.stream.send(self._encoded(response))
+                del response  # see `reserved_memory`
                 await self.sent()
         if self._ends_with(0):
             self.stream.end(OK if self.stream.is_answering else HEAD + OK)

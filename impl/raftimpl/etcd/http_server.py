@@ -255,6 +255,7 @@ class HttpConnection(asyncio.Protocol):
             async with aclosing(response.body) as pieces:
                 async for piece in pieces:
                     self._send(h11.Data(data=piece))
+                    del piece  # see `reserved_memory`
                     await self._may_write.wait()
             self._is_streaming = False
             self._send(h11.EndOfMessage())
@@ -283,6 +284,7 @@ class HttpConnection(asyncio.Protocol):
         async with aclosing(lines):
             async for line in lines:
                 self._send_frame(ws.TextMessage(line.rstrip().decode()))
+                del line  # see `reserved_memory`
                 await self._may_write.wait()
         self._send_frame(ws.CloseConnection(CloseReason.NORMAL_CLOSURE))
 
@@ -366,5 +368,6 @@ class PageRequest(StreamHandler):
             async with aclosing(response.body) as pieces:
                 async for piece in pieces:
                     self.stream.send(piece)
+                    del piece  # see `reserved_memory`
                     await self.sent()
         self.stream.end()

@@ -169,6 +169,7 @@ class Leadership:
             async with aclosing(items):
                 async for item in items:
                     yield item
+                    del item  # see `reserved_memory`
         except asyncio.CancelledError:
             if watcher.done() and not watcher.cancelled():
                 task.uncancel()

@@ -13,6 +13,7 @@ from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.etcd.watch_hub import WatchHub
 from raftimpl.etcd.watch_index import Watcher
 from raftimpl.etcd.watch_stream import NO_WATCH, WatchStream
+from raftimpl.http2.budgets import SharedBudgets
 from raftimpl.store import errors
 
 REQUESTS_PER_TURN = 20
@@ -25,7 +26,10 @@ MAX_FILTERS = 100
 class Watch:
     """Serves streams that contain any number of watches."""
 
-    def __init__(self, backend: Backend, hub: WatchHub, options: ApiOptions = DEFAULTS) -> None:
+    def __init__(
+        self, backend: Backend, hub: WatchHub, options: ApiOptions = DEFAULTS, budgets: SharedBudgets | None = None
+    ) -> None:
+        self._budgets = budgets
         self.streams: set[WatchStream] = set()
         self._options = options
         self._backend = backend
@@ -40,9 +44,10 @@ class Watch:
             for work in (take_requests(stream, requests), stream.catch_up(), self._send_progress(stream))
         ]
         try:
-            async with aclosing(stream.responses()) as responses:
+            async with aclosing(stream.responses(self._budgets)) as responses:
                 async for response in responses:
                     yield response
+                    del response  # see `reserved_memory`
         finally:
             self.streams.remove(stream)
             stream.close()

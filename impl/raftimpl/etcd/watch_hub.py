@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.failures import report_failure
-from raftimpl.etcd.fairness import Pace
-from raftimpl.etcd.watch_index import EventBatch, Watcher, WatchIndex
+from raftimpl.etcd.fairness import Pace, in_slices
+from raftimpl.etcd.watch_index import Watcher, WatchIndex, indexed
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Event
 
@@ -83,12 +83,13 @@ class WatchHub:
     async def _notify(self, revision: int, events: Sequence[Event]) -> None:
         """Send a revision's events to the watches. Watches that start later do not get them."""
         self.revision = revision
-        batch, pace = EventBatch(events), Pace()
+        batch = await in_slices(indexed(events))
+        pace = Pace()
         for number, watcher in enumerate(await self._index.matching_any(events, pace)):
             if number >= WATCHES_AT_ONCE:
                 await pace.step()
             if revision >= watcher.next_revision:
-                watcher.stream.notify(watcher, revision, batch)
+                await watcher.stream.notify(watcher, revision, batch)
         self._synced = revision
         self._report()
 

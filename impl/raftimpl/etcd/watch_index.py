@@ -2,18 +2,22 @@
 
 from __future__ import annotations
 
-from bisect import bisect_left, bisect_right
+from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 from raftimpl.etcd.fairness import Pace
 from raftimpl.etcd.range_tree import FROM_KEY, RangeTree
+from raftimpl.store.contents import STEP, Steps
 from raftimpl.store.requests import Event
 
 if TYPE_CHECKING:
     from raftimpl.etcd.watch_stream import WatchStream
+
+EVENT_BYTES = 200
+"""Approximate size of an event without its key and values."""
 
 
 @dataclass(eq=False, slots=True)
@@ -92,26 +96,47 @@ class WatchIndex:
         return found
 
 
-class EventBatch:
-    """Events in chronological order, with a fast search for those of a watch."""
+class EventBatch(NamedTuple):
+    """Events in chronological order. `order` has their positions sorted by key, to find those of a watch fast."""
 
-    def __init__(self, events: Sequence[Event]) -> None:
-        self.events = events
-        self._order: list[int] = []
-        self._keys: list[bytes] = []
-        if len(events) > 1:
-            self._order = sorted(range(len(events)), key=lambda number: events[number].kv.key)
-            self._keys = [events[number].kv.key for number in self._order]
+    events: Sequence[Event]
+    order: Sequence[int]
 
-    def of(self, watcher: Watcher) -> Sequence[Event]:
-        """Return the events to send to a watch. At least one event must be in its range."""
+    def key_at(self, position: int) -> bytes:
+        return self.events[position].kv.key
+
+    def of(self, watcher: Watcher) -> Steps[tuple[Sequence[Event], int]]:
+        """Return the events to send to a watch, and their size in bytes. At least one event must be in its range."""
         if len(self.events) == 1:
-            return watcher.wanted(self.events)
-        first = bisect_left(self._keys, watcher.key)
-        if not watcher.range_end:
-            last = bisect_right(self._keys, watcher.key)
-        elif watcher.range_end == FROM_KEY:
-            last = len(self._keys)
+            return watcher.wanted(self.events), size_of(self.events[0])
+        first = bisect_left(self.order, watcher.key, key=self.key_at)
+        if watcher.range_end == FROM_KEY:
+            last = len(self.order)
         else:
-            last = bisect_left(self._keys, watcher.range_end)
-        return watcher.wanted([self.events[number] for number in sorted(self._order[first:last])])
+            last = bisect_left(self.order, watcher.range_end or watcher.key + b"\0", key=self.key_at)
+        positions = sorted(self.order[first:last])
+        wanted: list[Event] = []
+        size = 0
+        for start in range(0, len(positions), STEP):
+            if start:
+                yield
+            part = watcher.wanted([self.events[position] for position in positions[start : start + STEP]])
+            wanted += part
+            size += sum(map(size_of, part))
+        return wanted, size
+
+
+def indexed(events: Sequence[Event]) -> Steps[EventBatch]:
+    """Return a batch of events. Large revisions are deletions in the order of their keys, so sorting them is fast."""
+    keys: list[bytes] = []
+    for start in range(0, len(events), STEP):
+        if start:
+            yield
+        keys += [event.kv.key for event in events[start : start + STEP]]
+    return EventBatch(events, sorted(range(len(keys)), key=keys.__getitem__))
+
+
+def size_of(event: Event) -> int:
+    """Return the approximate size of an event in bytes."""
+    before = len(event.prev_kv.value) if event.prev_kv else 0
+    return len(event.kv.key) + len(event.kv.value) + before + EVENT_BYTES

@@ -2,21 +2,26 @@
 
 The queue is limited. If it is full, events are not queued: the watch falls behind. Once the client has read enough
 responses, the watch reads the missed events from the store's history.
+
+The queue refers to the events of the store. Each message is a copy of them, so it is only built when the client has
+read the previous one, and when the budget of all clients has memory for it.
 """
 
 import asyncio
 from collections import deque
 from collections.abc import AsyncGenerator, Iterable, Iterator, Sequence
-from typing import Any
+from math import inf
+from typing import Any, NamedTuple
 
 from raftimpl.etcd import conversion
-from raftimpl.etcd import mvcc_pb2 as mvcc
 from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.fairness import Pace, enqueue
+from raftimpl.etcd.fairness import Pace, enqueue, in_slices, reserved_memory
 from raftimpl.etcd.service import DEFAULTS, header
 from raftimpl.etcd.watch_hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
-from raftimpl.etcd.watch_index import EventBatch, Watcher, WatchIndex
+from raftimpl.etcd.watch_index import EventBatch, Watcher, WatchIndex, indexed, size_of
+from raftimpl.http2.budgets import SharedBudgets
+from raftimpl.store.contents import Steps
 from raftimpl.store.requests import Event
 
 MAX_QUEUE_BYTES = 2 * 1024 * 1024
@@ -35,6 +40,37 @@ NO_WATCH = -1
 """The id in responses that concern no watch, or all watches."""
 
 
+class QueuedResponse(NamedTuple):
+    """A response whose `events` are not in the `message` yet. `size` is that of both, in bytes."""
+
+    message: rpc.WatchResponse
+    size: int = RESPONSE_BYTES
+    events: Sequence[Event] = ()
+    prev_kv_after: float = inf
+    """Events after this revision have their previous version."""
+    fragment_bytes: float = inf
+
+    def messages(self) -> Steps[deque[rpc.WatchResponse]]:
+        """Return the message with its events, in fragments of at most `fragment_bytes`, except for larger events."""
+        if not self.events:
+            return deque([self.message])
+        fragments: deque[rpc.WatchResponse] = deque()
+        size = 0
+        for event in self.events:
+            converted = conversion.event(event, event.kv.mod_revision > self.prev_kv_after)
+            more = converted.ByteSize() + 8 if self.fragment_bytes < inf else 0
+            if not fragments or size + more > self.fragment_bytes:
+                fragments.append(rpc.WatchResponse(header=self.message.header, watch_id=self.message.watch_id))
+                fragments[-1].fragment = True
+                size = 0
+            fragments[-1].events.append(converted)
+            size += more
+            if len(fragments[-1].events) % conversion.STEP_KEYS == 0:
+                yield
+        fragments[-1].fragment = False
+        return fragments
+
+
 class WatchStream:
     """The watches of one call."""
 
@@ -45,7 +81,7 @@ class WatchStream:
         self._watchers: dict[int, Watcher] = {}
         self._behind = WatchIndex()
         self._future: set[Watcher] = set()
-        self._queue: deque[tuple[int, rpc.WatchResponse]] = deque()
+        self._queue: deque[QueuedResponse] = deque()
         self._queue_bytes = 0
         self._progress_requested = False
         self._min_progress = 0
@@ -108,12 +144,12 @@ class WatchStream:
 
     # Events
 
-    def notify(self, watcher: Watcher, revision: int, events: EventBatch) -> None:
+    async def notify(self, watcher: Watcher, revision: int, events: EventBatch) -> None:
         """Queue a revision's events for a watch. If the queue is full, let the watch fall behind."""
         if self._queue_bytes >= MAX_QUEUE_BYTES:
             self.fall_behind(watcher, revision)
-        elif self._watchers.get(watcher.id) is watcher and (wanted := events.of(watcher)):
-            self._send_events(watcher, revision, wanted)
+        else:
+            await self._send_wanted(watcher, revision, events)
 
     def fall_behind(self, watcher: Watcher, next_revision: int) -> None:
         """Let a watch catch up later, starting at `next_revision`."""
@@ -126,11 +162,14 @@ class WatchStream:
 
     # Responses
 
-    def send(self, watch_id: int, revision: int | None = None, size: int = RESPONSE_BYTES, **fields: Any) -> None:
+    def send(self, watch_id: int, revision: int | None = None, **fields: Any) -> None:
         """Append a response to the queue, by default with the current revision."""
         head = header(self._backend, self.revision if revision is None else revision)
-        self._queue.append((size, rpc.WatchResponse(header=head, watch_id=watch_id, **fields)))
-        self._queue_bytes += size
+        self._enqueue(QueuedResponse(rpc.WatchResponse(header=head, watch_id=watch_id, **fields)))
+
+    def _enqueue(self, response: QueuedResponse) -> None:
+        self._queue.append(response)
+        self._queue_bytes += response.size
         self._work.set()
         if self._queue_bytes >= MAX_QUEUE_BYTES:
             self._room.clear()
@@ -140,7 +179,7 @@ class WatchStream:
         self._failure = failure
         self._work.set()
 
-    async def responses(self) -> AsyncGenerator[rpc.WatchResponse, None]:
+    async def responses(self, budgets: SharedBudgets | None = None) -> AsyncGenerator[rpc.WatchResponse, None]:
         number = 0
         while True:
             if self._progress_requested and not self._behind:  # under load, the queue may never be empty
@@ -150,11 +189,15 @@ class WatchStream:
                 number += 1
                 if number % RESPONSES_PER_ROUND == 0:
                     await asyncio.sleep(0)
-                size, response = self._queue.popleft()
-                self._queue_bytes -= size
+                response = self._queue.popleft()
+                self._queue_bytes -= response.size
                 if self._queue_bytes < MAX_QUEUE_BYTES:
                     self._room.set()
-                yield response
+                async with reserved_memory(budgets, response.size):
+                    messages = await in_slices(response.messages())
+                    while messages:
+                        yield messages.popleft()
+                del response  # an idle stream must not keep compacted events alive
             elif self._failure is not None:
                 raise self._failure
             else:
@@ -191,15 +234,23 @@ class WatchStream:
         self._behind.discard(watcher)
         self._hub.leave(watcher)
 
-    def _send_events(self, watcher: Watcher, revision: int, events: Sequence[Event]) -> None:
+    async def _send_wanted(self, watcher: Watcher, revision: int, batch: EventBatch) -> None:
+        events, size = await in_slices(batch.of(watcher))
+        if events and self._watchers.get(watcher.id) is watcher:  # it may have been cancelled
+            self._send_events(watcher, revision, events, size)
+
+    def _send_events(self, watcher: Watcher, revision: int, events: Sequence[Event], size: int) -> None:
         watcher.was_notified = True
         self._min_progress = max(self._min_progress, events[-1].kv.mod_revision)
-        size = RESPONSE_BYTES + sum(map(size_of, events))
         compacted = self._backend.store.compact_revision  # the versions that this revision has replaced are gone
-        converted = [conversion.event(e, watcher.with_prev_kv and e.kv.mod_revision > compacted) for e in events]
-        pieces = fragments(converted, self._fragment_bytes) if watcher.in_fragments else [converted]
-        for number, piece in enumerate(pieces, start=1):
-            self.send(watcher.id, revision, size // len(pieces), fragment=number < len(pieces), events=piece)
+        response = QueuedResponse(
+            rpc.WatchResponse(header=header(self._backend, revision), watch_id=watcher.id),
+            RESPONSE_BYTES + size,
+            events,
+            prev_kv_after=compacted if watcher.with_prev_kv else inf,
+            fragment_bytes=self._fragment_bytes if watcher.in_fragments else inf,
+        )
+        self._enqueue(response)
 
     # Missed events
 
@@ -224,12 +275,12 @@ class WatchStream:
         changes = list(within_size(store.changes(max(1, first), EVENTS_PER_TURN)))
         last = changes[-1][0] if changes else store.revision
         revision = store.revision
-        batch = EventBatch([event for _, events in changes for event in events])
+        batch = await in_slices(indexed([event for _, events in changes for event in events]))
         for watcher in await self._behind.matching_any(batch.events, pace):
             await pace.step()
             await self.wait_for_capacity()
-            if watcher in behind and watcher in self._behind and (events := batch.of(watcher)):
-                self._send_events(watcher, revision, events)
+            if watcher in behind and watcher in self._behind:
+                await self._send_wanted(watcher, revision, batch)
         for watcher in behind:
             await pace.step()
             if watcher in self._behind:
@@ -247,31 +298,11 @@ class WatchStream:
                 self.send(watcher.id, 0, canceled=True, compact_revision=compact_revision)
 
 
-def size_of(event: Event) -> int:
-    """Return the approximate size of an event in bytes."""
-    before = len(event.prev_kv.value) if event.prev_kv else 0
-    return len(event.kv.key) + len(event.kv.value) + before + RESPONSE_BYTES
-
-
 def within_size(changes: Iterable[tuple[int, Sequence[Event]]]) -> Iterator[tuple[int, Sequence[Event]]]:
     """Yield revisions until their events fill the queue."""
     size = 0
     for revision, events in changes:
         yield revision, events
-        size += sum(map(size_of, events))
+        size += sum(map(size_of, events[:EVENTS_PER_TURN]))  # a larger revision comes alone
         if size >= MAX_QUEUE_BYTES:
             return
-
-
-def fragments(events: Sequence[mvcc.Event], max_bytes: int) -> list[list[mvcc.Event]]:
-    """Split events into lists of at most `max_bytes`, except for single large events."""
-    pieces: list[list[mvcc.Event]] = [[]]
-    size = 0
-    for event in events:
-        more = event.ByteSize() + 8
-        if pieces[-1] and size + more > max_bytes:
-            pieces.append([])
-            size = 0
-        pieces[-1].append(event)
-        size += more
-    return pieces

@@ -9,7 +9,7 @@ import asyncio
 import enum
 from collections import Counter, deque
 from collections.abc import Callable, Collection
-from time import monotonic, perf_counter, sleep
+from time import monotonic, sleep
 from typing import NamedTuple, Protocol
 
 from raftimpl.http2.frames import ConnectionFailure, ErrorCode
@@ -63,7 +63,7 @@ MAX_RESPONSE_BYTES_PER_CONNECTION = 16 * MIB
 """Responses that the client has not read yet. Beyond the limit, other calls of the connection wait."""
 
 MAX_RESPONSE_BYTES = 128 * MIB
-"""The same for all connections together. Beyond it, large responses are refused."""
+"""The same for all connections together. Beyond it, large responses are refused, and large events wait."""
 
 SMALL_RESPONSE_BYTES = 64 * KIB
 """Responses up to this size are never refused."""
@@ -177,7 +177,7 @@ class Turns:
             asyncio.get_running_loop().call_soon(self._call_next)
 
     def _call_next(self) -> None:
-        began = perf_counter()
+        began = asyncio.get_running_loop().time()
         try:
             self._waiting[0]()
         finally:
@@ -188,7 +188,7 @@ class Turns:
                 self._end_turn()
 
     def _pause(self, began: float) -> None:
-        elapsed = perf_counter() - began
+        elapsed = asyncio.get_running_loop().time() - began
         if elapsed > LONG_STEP_S:
             asyncio.get_running_loop().call_later(self._pause_ratio * elapsed, self._end_turn)
         else:
@@ -229,6 +229,8 @@ class SharedBudgets:
         self.turns = Turns()
         self._connections = connections
         self._stall_check: asyncio.TimerHandle | None = None
+        self._reserving = asyncio.Lock()
+        self._memory_freed = asyncio.Event()
 
     def check_requests(self) -> None:
         """If requests exceed their budget, close the connection with the most request bytes."""
@@ -241,6 +243,16 @@ class SharedBudgets:
         self.response_bytes += more
         if more > 0 and self.response_bytes > MAX_RESPONSE_BYTES:
             self._watch_stalled()
+        if more < 0:
+            self._memory_freed.set()
+
+    async def reserve(self, size: int) -> None:
+        """Count a response before it is built. While the budget is exceeded, callers wait, in order."""
+        async with self._reserving:
+            while self.response_bytes > MAX_RESPONSE_BYTES:
+                self._memory_freed.clear()
+                await self._memory_freed.wait()
+            self.count_responses(size)
 
     def may_send(self, size: int) -> bool:
         """Return whether there is memory for a response of `size` bytes, even if read late."""
@@ -259,7 +271,7 @@ class SharedBudgets:
         still_open = set(self._connections())
         stalled = [each for each in before if each in still_open and each.bytes_read() == before[each]]
         for connection in sorted(stalled, key=lambda each: each.response_bytes, reverse=True):
-            if self.response_bytes > MAX_RESPONSE_BYTES:
+            if self.response_bytes > MAX_RESPONSE_BYTES or self._reserving.locked():
                 connection.shut_down(BudgetExceededError(Budget.ALL_RESPONSE_BYTES, limit))
         if self.response_bytes > MAX_RESPONSE_BYTES:
             self._watch_stalled()
