@@ -64,6 +64,7 @@ nav:
       - Test another Raft with vectors: vectors.md
       - Operate a cluster: operations.md
       - Replace a failed server: replace.md
+      - Recover from a lost majority: recover.md
       - Back up and restore: backup.md
       - Kubernetes on raftproof: kubernetes.md
       - Test servers under faults: torture.md

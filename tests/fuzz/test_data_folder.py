@@ -2,6 +2,7 @@
 
 from pathlib import Path
 
+from raftcheck.torture.simulated.file_system import PowerSystem
 from raftimpl.core.types import Entry, Persist, Snapshot
 from raftimpl.running.files import Files
 from raftimpl.running.folder import Folder
@@ -9,7 +10,6 @@ from raftimpl.running.interfaces import DiskError
 from raftimpl.running.snapshots import Snapshots
 from tests.fuzz.reader import fuzz
 from tests.running import folders
-from tests.running.power import PowerSystem
 
 PATH = Path("/data")
 

@@ -28,14 +28,16 @@ from raftimpl.core.types import (
     TimeoutNow,
 )
 from raftimpl.running.dialer import Dialer
+from raftimpl.running.folder import Members
 from raftimpl.running.peer_protocol import VERSION, ClockedMessage, Handshake, decode_message
 from raftimpl.running.transport import TcpTransport
 from raftimpl.store.machine import Batch, Machine, encode_batch
-from raftimpl.store.requests import Put
+from raftimpl.store.requests import Member, Put
 from tests.conftest import cases
 from tests.fuzz.numbers import EXTREMES, with_extreme_numbers
 from tests.fuzz.reader import FUZZ_SECONDS, fuzz
 from tests.running.cluster import Nodes, in_virtual_time, nodes
+from tests.running.folders import roster_of
 from tests.running.test_transport import snapshot_of
 
 T = TypeVar("T")
@@ -61,11 +63,16 @@ def test_messages() -> None:
 class Trusting(Dialer):
     """Accepts every identity, to test the messages that follow the handshake."""
 
-    async def confirm(self, sender: int, token: int) -> None:
-        pass
+    async def confirm(self, sender: Member, token: int) -> str:
+        return sender.peer_urls[0]
+
+    async def dial(self, to: int, **purpose: Any) -> Any:
+        raise ConnectionRefusedError
 
 
 class Storage:
+    seen_peers = frozenset({1})
+
     async def publish_epochs(self) -> tuple[int, ...]:
         return (1,)
 
@@ -80,10 +87,13 @@ class Storage:
 
 
 class Listener:
-    has_capacity = True
+    has_capacity = is_leaderless = True
+
+    async def measure_read(self) -> float:
+        return 0.1
 
     def receive(self, sender: int, message: Message, clock: int, machine: Machine | None = None) -> None:
-        assert sender == 1
+        assert sender > 0
         assert isinstance(message, Message)
 
     def remaining_ttl(self, lease: int) -> None:
@@ -125,9 +135,8 @@ def _quiet() -> Iterator[None]:
 @pytest.mark.usefixtures("_quiet")
 def test_connections() -> None:
     """Any bytes on a connection can only end that connection."""
-    dialer = Trusting(7, 0, Storage().publish_epochs, ())
-    dialer.peers[1] = ("peer", 1)
-    dialer.names |= {0: "s1", 1: "s2"}
+    peer = Member(1, 2, "s2", ("http://peer:1",))
+    own = Members(7, 0, 2, (Member(0, 1, "s1", ()), peer))
     name, content = snapshot_of(Machine())
     purposes: list[tuple[dict[str, Any], list[bytes]]] = [
         ({}, [ENCODER.encode(ClockedMessage(1, message)) for message in MESSAGES]),
@@ -136,6 +145,10 @@ def test_connections() -> None:
             [content, b"", ENCODER.encode(ClockedMessage(1, InstallSnapshot(2, Snapshot(0, 0, name))))],
         ),
         ({"lease": 7}, []),
+        ({"lease": 0, "measures_read": True}, []),
+        ({"member": peer}, []),
+        ({"founder": peer}, []),
+        ({"joins_at": peer.peer_urls}, []),
         ({"token_to_confirm": 7}, []),
     ]
     samples = [
@@ -152,9 +165,11 @@ def test_connections() -> None:
         reader.feed_data(received)
         reader.feed_eof()
         writer = asyncio.StreamWriter(Transport(), asyncio.StreamReaderProtocol(reader), reader, loop)
-        transport = TcpTransport(dialer, Storage())
+        transport = TcpTransport(Trusting(own, Storage().publish_epochs, ()), Storage())
         transport.node = Listener()
+        transport.set_roster(roster_of(own))
         await transport.serve(reader, writer)
+        await transport.close()
         writer.close()
 
     with asyncio.Runner() as runner:

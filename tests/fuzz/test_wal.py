@@ -4,6 +4,7 @@ from contextlib import suppress
 from functools import partial
 from random import Random
 
+from raftcheck.torture.simulated.file_system import PowerSystem
 from raftimpl.core.types import DurableState
 from raftimpl.running.files import Files
 from raftimpl.running.interfaces import DiskError
@@ -16,7 +17,6 @@ from raftimpl.running.wal import (
 )
 from tests.fuzz.numbers import with_extreme_numbers
 from tests.fuzz.reader import fuzz
-from tests.running.power import PowerSystem
 from tests.running.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
 from tests.running.writes import some_writes
 

@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager
 from random import Random
 from typing import TypeVar
 
-from raftcheck.torture.virtual_io import VirtualDisk, VirtualNetwork, VirtualTransport
-from raftcheck.torture.virtual_time import run
+from raftcheck.torture.simulated.virtual_time import run
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Role
 from raftimpl.running.limits import Limits, Timing
 from raftimpl.running.node import Node
 from raftimpl.store.requests import Member
+from tests.running.virtual_io import VirtualDisk, VirtualNetwork, VirtualTransport
 
 T = TypeVar("T")
 

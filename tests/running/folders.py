@@ -2,8 +2,10 @@
 
 from pathlib import Path
 
+from raftimpl.core.types import Configuration
 from raftimpl.running.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.running.folder import Folder, Members
+from raftimpl.running.membership import Roster
 from raftimpl.store.requests import Member
 
 
@@ -18,3 +20,9 @@ def opened(
     folder = Folder.create_or_open(path, members(cluster, member), system)
     folder._log.segment_bytes = segment_bytes
     return folder
+
+
+def roster_of(own: Members) -> Roster:
+    """Return the roster of a founder."""
+    members = {member.number: member for member in own.servers}
+    return Roster(own.number, Configuration(frozenset(members)), members)

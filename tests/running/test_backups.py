@@ -15,6 +15,7 @@ import pytest
 from msgspec.structs import replace
 
 from raftcheck.cli.main import main
+from raftcheck.torture.simulated.file_system import Crash, PowerSystem
 from raftimpl.core.types import DurableState, Log, MalformedInputError, Snapshot
 from raftimpl.etcd.maintenance import snapshot_of
 from raftimpl.running.backups import read_backup, restore
@@ -27,7 +28,6 @@ from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put
 from raftimpl.store.store import Store
 from tests.running.folders import members, opened
-from tests.running.power import Crash, PowerSystem
 from tests.store import helpers
 from tests.store.helpers import ask, store_after
 from tests.store.random_requests import RandomRequests

@@ -12,6 +12,7 @@ from raftimpl.running.configuration import (
     options_in,
     options_of,
 )
+from raftimpl.running.limits import Timing
 
 THREE = "s1=http://10.0.0.1:2380,s2=http://10.0.0.2:2380,s3=http://10.0.0.3:2380"
 
@@ -51,7 +52,7 @@ def test_different_tokens_give_different_clusters() -> None:
 
 def test_times_are_in_milliseconds() -> None:
     timing = configured(heartbeat_interval=50, election_timeout=500).timing
-    assert timing == (0.05, 0.5, 6.0)
+    assert timing == Timing(0.05, 0.5, 6.0)
 
 
 def test_listening_to_other_machines_without_tls_causes_a_warning() -> None:

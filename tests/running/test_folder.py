@@ -17,13 +17,13 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
+from raftcheck.torture.simulated.file_system import PowerSystem
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, MalformedInputError, Persist, Snapshot
 from raftimpl.running.files import Files
 from raftimpl.running.folder import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, Epochs, Folder
 from raftimpl.running.interfaces import Disk, DiskError, MissingSnapshotError
 from raftimpl.running.snapshotter import load_machine
 from tests.running.folders import opened
-from tests.running.power import PowerSystem
 
 
 def entry(index: int, command: bytes = b"x") -> Persist:
@@ -148,9 +148,9 @@ def test_a_folder_of_an_earlier_version_keeps_its_epochs(tmp_path: Path) -> None
 
 def test_the_oldest_epochs_are_removed() -> None:
     epochs = Epochs()
-    for _ in range(MAX_EPOCHS):
-        epochs = replace(epochs.opened_again(0), is_published=True)
-    later = epochs.opened_again(0)
+    for epoch in range(MAX_EPOCHS):
+        epochs = replace(epochs.opened_again(0, epoch), is_published=True)
+    later = epochs.opened_again(0, epoch=2**62)
     assert (later.count, len(later.epochs)) == (MAX_EPOCHS + 1, MAX_EPOCHS)
     assert later.epochs[:-1] == epochs.epochs[1:]
 

@@ -8,117 +8,194 @@ import time
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from raftcheck.cli import cluster as cluster_command
+from raftcheck.torture.clients import RefusedError, UnknownOutcomeError
 from raftcheck.torture.ports import free_ports
-from raftcheck.torture.virtual_io import VirtualDisk
-from raftimpl.core.types import Membership, Role
-from raftimpl.running.dialer import Dialer
+from raftcheck.torture.simulated.file_system import PowerSystem
+from raftcheck.torture.simulated.server import moved, options_for
+from raftimpl.codec import ENCODER
+from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
+from raftimpl.running.dialer import valid_urls
+from raftimpl.running.folder import Folder
 from raftimpl.running.interfaces import RemovedError
 from raftimpl.running.limits import Limits
-from raftimpl.running.node import Node
-from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Member, Put
-from tests.running.cluster import Nodes, in_virtual_time, nodes
+from raftimpl.store.requests import Member, MemberChange, Put
+from tests.running.cluster import in_virtual_time, nodes
+from tests.running.machines import Machines, on_machines, until
 from tests.running.processes import MAX_WAIT_S, GatewayError, Running, running
-from tests.running.test_promises import backend, contents
-
-SMALL_LOG = Limits(snapshot_entries=5, catch_up_entries=2)
 
 
-def join(world: Nodes, member: Member) -> Node:
-    """Start a new server that knows the members, as if the others had told them."""
-    world.members = [*world.members, member]
-    world.network.disks[member.number] = VirtualDisk(world.random)
-    return world.start(member.number)
+@on_machines
+async def test_a_lost_server_is_replaced_at_its_address(cluster: Machines) -> None:
+    await cluster.found(3)
+    cluster.kill(2)
+    for number in range(30):
+        await cluster.put(0, b"%d" % number)
+    await cluster.remove(2)
+    await cluster.grow("s2")
+    cluster.kill(1)  # so the new server's vote is needed
+    await cluster.put(3)
+    assert len(cluster.stored_keys(3)) == 31
 
 
-async def until_voter(world: Nodes, number: int) -> None:
-    leader = await world.leader()
-    while number not in leader.raft.configuration(leader.state).voters:
-        await asyncio.sleep(0.05)
+@on_machines
+async def test_a_new_server_is_listed_as_a_learner_until_it_votes(cluster: Machines) -> None:
+    """A single server adds a second one that does not start: writes continue, as they would not with two voters."""
+    await cluster.found(1)
+    new = await cluster.add("s1")
+    await cluster.put(0)
+    assert new.is_learner
+    assert cluster.voters(0) == {0}
+    with pytest.raises(RefusedError, match="not enough started"):
+        await cluster.add("s2")
+    with pytest.raises(RefusedError, match="not enough started"):
+        await cluster.remove(0)
+    await cluster.join(new)
+    await until(lambda: cluster.voters(0) == cluster.voters(1) == {0, 1})
 
 
-@in_virtual_time
-async def test_a_lost_server_is_replaced_while_clients_write() -> None:
-    async with nodes(limits=SMALL_LOG) as world:
-        leader = await world.leader()
-        lost = next(server for server in world.up if server != leader.state.id)
-        await world.crash(lost)
-        written = {b"%d" % number: b"x" for number in range(30)}
-        api = backend(world, leader.state.id)
-        for number, key in enumerate(written):
-            await leader.write(Put(key, b"x"))
-            if number == 10:
-                await api.remove_member(lost + 1)
-                new = await api.add_member(("http://s3:1",), is_learner=False)
-                join(world, new)
-        await until_voter(world, 3)
-        assert world.up[3].state.log.snapshot.last_included_index > 0  # it could not get the first entries
-        rest = next(server for server in world.up if server not in (3, leader.state.id))
-        await world.crash(rest)  # so the new server's vote is needed
-        await leader.write(Put(b"last", b"x"))
-        while contents(world, 3) != {**written, b"last": b"x"}:
-            await asyncio.sleep(0.05)
+@on_machines
+async def test_distant_servers_become_voters_under_steady_writes(cluster: Machines) -> None:
+    """The first server alone commits many times as fast as it can replicate. Then it is cut off, and dies."""
+    cluster.network.distance_s = 0.06
+    cluster.limits = Limits(append_entries=8)
+    await cluster.found(1)
+    acknowledged = set()
+
+    async def write() -> None:
+        while True:
+            await cluster.put(0, key := b"%d" % len(acknowledged))
+            acknowledged.add(key)
+
+    writer = asyncio.create_task(write())
+    async with asyncio.timeout(60):
+        await cluster.grow("s1")
+        await cluster.grow("s2")
+    cluster.isolate(0)
+    await asyncio.sleep(2)
+    writer.cancel()
+    cluster.kill(0)
+    await cluster.put(2)
+    assert acknowledged <= cluster.stored_keys(2)
 
 
-@in_virtual_time
-async def test_a_new_server_does_not_count_before_it_has_caught_up() -> None:
-    """A single server adds a second one that never starts: writes continue, as they would not with two voters."""
-    async with nodes(1) as world:
-        leader = await world.leader()
-        api = backend(world, 0)
-        new = await api.add_member(("http://s1:1",), is_learner=False)
-        assert [member.name for member in api.members() if member.id == new.id] == [""]
-        await leader.write(Put(b"a"))
-        assert leader.raft.configuration(leader.state).voters == {0}
-        with pytest.raises(RequestError, match="not enough started"):
-            await api.add_member(("http://s2:1",), is_learner=False)
-        join(world, new)
-        await until_voter(world, 1)
+@on_machines
+async def test_a_learner_is_promoted_only_on_request_and_only_if_it_runs(cluster: Machines) -> None:
+    await cluster.found(2)
+    new = await cluster.add("s2", as_learner=True)
+    await cluster.join(new)
+    await asyncio.sleep(5)
+    cluster.kill(2)  # it has every entry
+    for through in (0, 1):
+        with pytest.raises(RefusedError, match="in sync with leader"):
+            await cluster[through].call(lambda api: api.promote_member(new.id))
+    cluster[2].start()
+    await asyncio.sleep(5)
+    assert cluster.voters(0) == {0, 1}
+    await cluster[1].call(lambda api: api.promote_member(new.id))
+    cluster.kill(1)
+    await cluster.put(2)
+    with pytest.raises(RefusedError, match=r"only promote a learner member$"):
+        await cluster[0].call(lambda api: api.promote_member(new.id))
 
 
-@in_virtual_time
-async def test_a_learner_remains_one_until_it_is_promoted() -> None:
-    async with nodes() as world:
-        leader = await world.leader()
-        api = backend(world, leader.state.id)
-        new = await api.add_member(("http://s3:1",), is_learner=True)
-        with pytest.raises(RequestError, match="in sync with leader"):
-            await api.promote_member(new.id)
-        join(world, new)
-        await asyncio.sleep(5)
-        assert leader.raft.configuration(leader.state).learners == {3}
-        await leader.change_member(Member(3, new.id, "s3", new.peer_urls, is_learner=True), Membership.LEARNER)
-        await api.promote_member(new.id)
-        await until_voter(world, 3)
-        with pytest.raises(RequestError, match="only promote a learner"):
-            await api.promote_member(new.id)
+@on_machines
+async def test_a_server_that_has_missed_a_join_forms_a_majority_with_the_new_member(cluster: Machines) -> None:
+    await cluster.found(3)
+    cluster[2].process.pause()
+    new = await cluster.add("s3")
+    cluster.kill(2)
+    await cluster.join(new)
+    await until(lambda: 3 in cluster.voters(1))
+    await cluster.remove(1)
+    await cluster.put(3, b"missed")
+    cluster.kill(0, 1)
+    cluster[2].start()
+    await cluster.put(2)
+    assert b"missed" in cluster.stored_keys(2)
 
 
-@in_virtual_time
-async def test_members_that_are_added_at_the_same_time_get_different_numbers() -> None:
-    async with nodes() as world:
-        await world.leader()
-        adding = (backend(world, server).add_member((f"http://new{server}:1",), is_learner=False) for server in (0, 1))
-        one, other = await asyncio.gather(*adding)
-        assert {one.number, other.number} == {3, 4}
-        members = backend(world, 0).members()
-        assert {member.id for member in members} >= {one.id, other.id}
+@on_machines
+async def test_a_server_that_has_missed_a_move_forms_a_majority_with_the_moved_member(cluster: Machines) -> None:
+    await cluster.found(3)
+    cluster.kill(2)
+    await cluster[0].call(lambda api: api.update_member(cluster.id(1), ("http://s1:2",)))
+    cluster.kill(0, 1)
+    cluster[1].options = moved(cluster[1].options, "http://s1:2")
+    cluster[1].start()
+    cluster[2].start()
+    await cluster.put(2)
 
 
-@in_virtual_time
-async def test_a_leader_removes_itself_and_stops() -> None:
-    async with nodes() as world:
-        leader = await world.leader()
-        task = world.tasks[leader.state.id]
-        await backend(world, leader.state.id).remove_member(leader.state.id + 1)
-        with pytest.raises(RemovedError, match="delete its data folder"):
-            await task
-        del world.up[leader.state.id]
-        successor = await world.leader()
-        await successor.write(Put(b"a"))
-        assert len(successor.members()) == 2
+@on_machines
+async def test_a_removal_that_is_never_committed_has_no_effect(cluster: Machines) -> None:
+    await cluster.found(3)
+    cluster[0].disk.max_sync_s = 0.1
+    removing = asyncio.create_task(cluster.remove(1))
+    while not cluster.node(0).state.log.changes:
+        await asyncio.sleep(0.0001)
+    cluster.kill(1, 2)
+    with pytest.raises(UnknownOutcomeError):
+        await removing
+    cluster.kill(0)
+    cluster[1].start()
+    cluster[2].start()
+    await cluster.put(1)
+    cluster.kill(2)
+    cluster[0].start()
+    await cluster.put(0)
+    assert cluster.voters(0) == {0, 1, 2}
+
+
+@on_machines
+async def test_concurrent_changes_are_decided_one_after_the_other(cluster: Machines) -> None:
+    await cluster.found(3)
+    hosts = ("same", "same", "other")
+    results = await asyncio.gather(*map(cluster.add, hosts, range(3)), return_exceptions=True)
+    assert [str(each) for each in results if isinstance(each, Exception)] == ["etcdserver: Peer URLs already exists"]
+    await cluster.put(0)
+    members = cluster.node(0).roster.members
+    assert {each.number: each.id for each in results if isinstance(each, Member)} == {n: members[n].id for n in (3, 4)}
+
+
+@on_machines
+async def test_a_delayed_request_is_dropped_after_another_change(cluster: Machines) -> None:
+    await cluster.found(3)
+    leader = cluster.node(0)
+    delayed = ENCODER.encode(MemberChange(leader.roster.members[1], leader.machine.last_change, 7))
+    await cluster.remove(2)
+    leader.receive(1, ForwardedRequest(leader.state.current_term, delayed, Change(1, Membership.REMOVED)))
+    await cluster.put(0)
+    assert cluster.voters(0) == {0, 1}
+
+
+@on_machines
+async def test_members_remove_themselves_answer_and_stop(cluster: Machines) -> None:
+    await cluster.found(3)
+    for number in (2, 0):  # a follower, then the leader
+        await cluster.remove(number, through=number)
+        for _ in range(2):
+            await asyncio.sleep(1)
+            assert isinstance(cluster[number].error, RemovedError)
+            cluster[number].start()
+        await cluster.put(1)
+    assert cluster.voters(1) == {1}
+
+
+@on_machines
+async def test_a_cluster_with_a_leader_admits_no_stranger(cluster: Machines) -> None:
+    await cluster.found(2)
+    own = cluster[0].latest.configuration.members
+    stranger = Member(7, 7, "s7", ("http://s7:1",))
+    cluster.start(7, options_for("s7", "http://s7:1", ()))
+    forged = replace(own, number=7, servers=(*own.servers, stranger))
+    Folder.create_or_open(Path("/data"), forged, PowerSystem(cluster[7].disk.root)).close()
+    await asyncio.sleep(10)
+    assert not any(cluster.node(number).transport.is_connected(7) for number in (0, 1))
+    cluster.kill(0)
+    await until(lambda: cluster.node(1).transport.is_connected(7))  # it cannot be told from a new member now
 
 
 @pytest.mark.parametrize("pre_vote", [True, False])
@@ -142,14 +219,8 @@ def test_a_server_that_was_cut_off_for_a_minute_causes_no_election(pre_vote: boo
 
 def test_a_member_without_a_valid_address_stops_nobody() -> None:
     """A faulty server can forward any change of the members; the clients' requests are checked before."""
-
-    async def publish_epochs() -> tuple[int, ...]:
-        return (1,)
-
-    dialer = Dialer(1, 0, publish_epochs, ())
-    urls = {1: (), 2: ("http://host:99999",), 3: ("nothing",), 4: ("http://a..b:1", "http://127.0.0.1:5")}
-    dialer.set_members({number: Member(number, 9, "", peer_urls) for number, peer_urls in urls.items()})
-    assert dialer.peers == {4: ("127.0.0.1", 5)}
+    urls = ("http://host:99999", "nothing", "http://a..b:1", "http://127.0.0.1:5")
+    assert valid_urls(Member(1, 9, "", urls)) == urls[-1:]
 
 
 # Real processes
@@ -209,3 +280,14 @@ def test_a_server_that_nobody_has_added_does_not_start(tmp_path: Path) -> None:
         assert done.returncode == 2
         assert "add it first, with `etcdctl member add`" in done.stderr
         assert not (tmp_path / "s4").exists()
+
+
+def test_the_answer_to_its_own_removal_reaches_the_client_of_a_server(tmp_path: Path) -> None:
+    with running(tmp_path, options=["--strict-reconfig-check=false"]) as cluster:
+        leader = cluster.leader()
+        for number, left in (((leader + 1) % 3, 2), (leader, 1)):
+            client = cluster.client(number)
+            own = {"ID": client.status()["header"]["member_id"]}
+            assert len(client.call("cluster/member/remove", own)["members"]) == left
+            assert cluster.exit_code(number) == 0
+        cluster.client((leader + 2) % 3).put("last", "x")

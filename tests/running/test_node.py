@@ -13,6 +13,7 @@ from raftimpl.running.limits import Limits
 from raftimpl.running.node import Node
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import (
+    DeleteRange,
     LeaseExpire,
     LeaseGrant,
     LeaseKeepAlive,
@@ -547,3 +548,24 @@ async def test_the_log_is_also_compacted_by_size() -> None:
         for _ in range(100):
             await leader.write(Put(KEY, b"x" * 10_000))
         assert len(leader.state.log.entries) < 30
+
+
+def test_heartbeats_and_reads_continue_during_a_large_deletion(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Each step of the deletion takes half an election timeout here."""
+    monkeypatch.setattr("tests.running.cluster.TIMING", TIMING._replace(work_slice=0, work_pause=0.5))
+
+    @in_virtual_time
+    async def scenario() -> None:
+        async with nodes() as world:
+            leader = await world.leader()
+            await asyncio.gather(*(leader.write(Put(b"%d" % number, b"x")) for number in range(2_000)))
+            term = leader.state.current_term
+            deleting = asyncio.create_task(leader.write(DeleteRange(b"0", b"a")))
+            await asyncio.sleep(3)
+            assert leader.machine.store.read(Range(b"0", b"a", count_only=True)).count == 2_000
+            await leader.confirm_read()
+            assert value_at(world, leader.state.id, b"999") is None
+            assert (await deleting).deleted == 2_000
+            assert {node.state.current_term for node in world.up.values()} == {term}
+
+    scenario()

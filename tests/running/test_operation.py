@@ -27,8 +27,8 @@ from raftimpl.store import errors
 from raftimpl.store.machine import Machine, from_snapshot
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
 from tests import toolchains
+from tests.running.cluster import in_virtual_time, nodes
 from tests.running.processes import GatewayError, Running, encoded, running
-from tests.running.test_members import in_virtual_time, nodes
 from tests.running.test_tls import certificates, signed
 
 __all__ = ["certificates"]

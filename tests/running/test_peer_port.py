@@ -31,6 +31,7 @@ from raftimpl.running.snapshots import snapshot_name
 from raftimpl.running.transport import TcpTransport
 from raftimpl.store.machine import Batch, Machine, encode_batch
 from raftimpl.store.requests import Member, MemberChange, Put
+from tests.running.folders import roster_of
 from tests.running.processes import MAX_WAIT_S, Running, running
 
 NAMES = ("s1", "s2", "s3")
@@ -75,7 +76,7 @@ def test_an_impostor_of_an_absent_member_is_refused(cluster: Running) -> None:
     for server in (0, 1):
         for snapshot in (None, GARBAGE):
             refusal = asyncio.run(connect(server, snapshot))
-            assert "s3 at 127.0.0.1:" in refusal
+            assert "s3 at http://127.0.0.1:" in refusal
             assert "does not confirm this connection" in refusal
         assert said(cluster, server, "does not confirm this connection")
     require_undisturbed(cluster)
@@ -92,10 +93,8 @@ def snapshot_after(index: int) -> tuple[bytes, bytes]:
 class FaultyMember:
     """The real member s3, but it sends false messages."""
 
-    def __init__(self, cluster: Running, folder: Folder) -> None:
-        self.dialer = Dialer(CLUSTER, 2, folder.publish_epochs, ())
-        self.dialer.peers |= {server: cluster.peer_address(server) for server in (0, 1)}
-        self.dialer.names |= dict(enumerate(NAMES))
+    def __init__(self, own: Members, folder: Folder) -> None:
+        self.dialer = Dialer(own, folder.publish_epochs, ())
         self.transport = TcpTransport(self.dialer, folder)
 
     async def send_all(self, cluster: Running) -> None:
@@ -104,6 +103,7 @@ class FaultyMember:
         node = Mock(Node)
         node.heard_from = node.disconnected = Mock()
         self.transport.start(node)
+        self.transport.set_roster(roster_of(self.dialer.own))
         try:
             for server in (0, 1):
                 for reason, send in FALSE_MESSAGES.items():
@@ -116,7 +116,7 @@ class FaultyMember:
 
     async def send_snapshot(self, to: int, name: bytes, content: bytes, message: Message) -> None:
         """Send a snapshot, followed by this message."""
-        _, writer = await self.dialer.dial(to, name)
+        _, writer = await self.dialer.dial(to, snapshot=name)
         for frame in (content, b"", ENCODER.encode((1, message))):
             write_frame(writer, frame)
         await asyncio.sleep(0.5)
@@ -161,10 +161,11 @@ def test_a_member_that_sends_false_messages_does_not_stop_the_others(cluster: Ru
     members = [
         Member(server, id_of(TOKEN, "member", NAMES[server]), NAMES[server], (urls[server],)) for server in range(3)
     ]
-    folder = Folder.create_or_open(tmp_path / "s3", Members(CLUSTER, 2, 3, tuple(members)))
+    own = Members(CLUSTER, 2, 3, tuple(members))
+    folder = Folder.create_or_open(tmp_path / "s3", own)
 
     async def main() -> None:
-        await FaultyMember(cluster, folder).send_all(cluster)
+        await FaultyMember(own, folder).send_all(cluster)
 
     asyncio.run(main())
     folder.close()

@@ -9,11 +9,11 @@ from random import Random
 
 import pytest
 
+from raftcheck.torture.simulated.file_system import Crash, PowerSystem
 from raftimpl.core.types import Persist, Snapshot
 from raftimpl.running.folder import Folder
 from raftimpl.running.interfaces import DiskError
 from tests.running import folders
-from tests.running.power import Crash, PowerSystem
 from tests.running.writes import folded, next_write
 
 PATH = Path("/data/server")

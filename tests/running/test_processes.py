@@ -129,8 +129,9 @@ def test_a_server_with_lost_state_stops(tmp_path: Path, folder: str) -> None:
         for _ in range(2):
             cluster.restart(1)
             assert cluster.exit_code(1) == 2
-            assert "has seen s2 with another data folder, or with a newer" in str(cluster.logs(1)[-1]["msg"])
-        shutil.rmtree(data)
+            reason = "s2 has already been bootstrapped" if folder == "new" else "has seen s2 with another data folder"
+            assert reason in str(cluster.logs(1)[-1]["msg"])
+        shutil.rmtree(data, ignore_errors=True)
         (tmp_path / "kept").rename(data)
         cluster.restart(1)
         cluster.wait_until_ready()

@@ -31,11 +31,7 @@ def backend(world: Nodes, server: int) -> NodeBackend:
     """Return the backend of a server for the API."""
     initial = ",".join(f"s{number}=http://localhost:{number + 1}" for number in range(world.cluster.id_count))
     configuration = configuration_of(ServerOptions(name=f"s{server}", initial_cluster=initial))
-
-    async def ask_ttl(other: int, lease: int) -> float | None:
-        return world.up[other].remaining_ttl(lease) if other in world.up else None
-
-    return NodeBackend(configuration, world.up[server], {}, ask_ttl)
+    return NodeBackend(configuration, world.up[server], world.up[server].transport)
 
 
 def isolate_all(world: Nodes) -> None:

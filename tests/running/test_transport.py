@@ -9,11 +9,13 @@ from typing import TypeVar
 import pytest
 from structlog.testing import capture_logs
 
+from raftcheck.torture.ports import free_ports
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import AppendEntries, Entry, InstallSnapshot, Message, RequestVote, Snapshot
 from raftimpl.etcd.tls import ClientTls as TlsFiles
 from raftimpl.running import tls
 from raftimpl.running.dialer import Dialer
+from raftimpl.running.folder import Members
 from raftimpl.running.interfaces import DiskError
 from raftimpl.running.peer_protocol import (
     MAX_HANDSHAKE_BYTES,
@@ -29,7 +31,8 @@ from raftimpl.running.peer_protocol import (
 from raftimpl.running.snapshots import snapshot_name
 from raftimpl.running.transport import MAX_UNIDENTIFIED, TcpTransport
 from raftimpl.store.machine import Batch, Machine, encode_batch
-from raftimpl.store.requests import Put
+from raftimpl.store.requests import Member, Put
+from tests.running.folders import roster_of
 
 T = TypeVar("T")
 
@@ -68,6 +71,10 @@ class Storage:
 
 class Peer:
     """A listener that records all events."""
+
+    is_leaderless = False
+    on_removed = None
+    address: tuple[str, int]
 
     def __init__(self, dialer: Dialer, transport: TcpTransport, storage: Storage) -> None:
         self.dialer, self.transport, self.storage = dialer, transport, storage
@@ -108,22 +115,23 @@ class Peer:
 async def pair(
     cluster_of_second: int = CLUSTER, files: Sequence[TlsFiles | None] = (None, None)
 ) -> AsyncIterator[tuple[Peer, Peer]]:
+    ports = free_ports(2)
+    members = tuple(Member(n, n + 1, NAMES[n], (f"http://127.0.0.1:{port}",)) for n, port in enumerate(ports))
     peers = []
     for server, cluster in ((0, CLUSTER), (1, cluster_of_second)):
         storage = Storage()
         urls, dialling = (f"http://c{server}:1",), tls.client_context(files[server])
-        dialer = Dialer(cluster, server, storage.publish_epochs, urls, dialling)
-        dialer.names |= dict(enumerate(NAMES))
+        dialer = Dialer(Members(cluster, server, 2, members), storage.publish_epochs, urls, dialling)
         own = files[server]
         transport = TcpTransport(dialer, storage, own.context() if own else None)
         peers.append(Peer(dialer, transport, storage))
     first, second = peers
-    for one, other in ((first, second), (second, first)):
-        [address] = await one.transport.listen([("127.0.0.1", 0)])
-        other.dialer.peers[one.dialer.server] = address
+    for peer, port in zip(peers, ports, strict=True):
+        [peer.address] = await peer.transport.listen([("127.0.0.1", port)])
     try:
         for peer in peers:
             peer.transport.start(peer)
+            peer.transport.set_roster(roster_of(peer.dialer.own))
         yield first, second
     finally:
         for peer in peers:
@@ -147,7 +155,7 @@ async def sent_until_received(
 ) -> tuple[int, Message, int]:
     """Send a message repeatedly until it is received: it is dropped while there is no connection."""
     while receiver.received.empty():
-        sender.transport.send(receiver.dialer.server, message, clock)
+        sender.transport.send(receiver.dialer.own.number, message, clock)
         await asyncio.sleep(0.01)
     return await receiver.next()
 
@@ -210,7 +218,7 @@ def test_an_invalid_snapshot_is_refused_with_the_reason(
 ) -> None:
     async def main() -> None:
         async with pair() as (first, second):
-            reader, writer = await first.dialer.dial(1, name)
+            reader, writer = await first.dialer.dial(1, snapshot=name)
             for frame in (content, b"", ENCODER.encode(ClockedMessage(1, message))):
                 write_frame(writer, frame)
             while not (answer := await read_frame(reader)):
@@ -287,17 +295,21 @@ async def test_the_remaining_time_of_a_lease_is_sent() -> None:
 
 
 REFUSED: list[tuple[Handshake, str]] = [
-    (Handshake(VERSION + 1, CLUSTER, 0, 1, (1,)), "unsupported version 2 of the peer protocol: expected 1"),
+    (
+        Handshake(VERSION + 1, CLUSTER, 0, 1, (1,)),
+        "s1 has the incompatible version 2 of the peer protocol: expected 1; run the same version of raftproof on all"
+        " servers",
+    ),
     (
         Handshake(VERSION, 0xBAD, 0, 1, (1,)),
         "this server belongs to cluster c1, not bad: all servers need the same --initial-cluster-token, and must be"
         " restored from the same backup or all be new",
     ),
     (Handshake(VERSION, CLUSTER, 0, 2, (1,)), "this is s2, but s1 wanted to connect to server 2"),
-    (Handshake(VERSION, CLUSTER, 5, 1, (1,)), "this is s2, but server 5 wanted to connect to s2"),
+    (Handshake(VERSION, CLUSTER, 5, 1, (1,)), "server 5 is not known as a member yet"),
     (
         Handshake(VERSION, CLUSTER, 0, 1, (1,), token=7),
-        "s1 at {}:{} does not confirm this connection: s1 has not opened this connection",
+        "s1 at http://{}:{} does not confirm this connection: s1 has not opened this connection",
     ),
 ]
 
@@ -306,10 +318,10 @@ REFUSED: list[tuple[Handshake, str]] = [
 def test_invalid_handshakes_are_refused_with_the_reason(handshake: Handshake, text: str) -> None:
     async def main() -> None:
         async with pair() as (first, second):
-            host, port = first.dialer.peers[1]
+            host, port = second.address
             reader, writer = await asyncio.open_connection(host, port)
             write_frame(writer, ENCODER.encode(handshake))
-            assert decode_answer(await read_frame(reader)) == HandshakeAnswer(text.format(*second.dialer.peers[0]))
+            assert decode_answer(await read_frame(reader)) == HandshakeAnswer(text.format(*first.address))
             writer.close()
 
     asyncio.run(main())
@@ -330,7 +342,7 @@ async def test_unidentified_connections_cannot_block_a_server() -> None:
     """Neither a connected server nor a new one is blocked by many unidentified connections."""
     async with pair() as (first, second):
         await sent_until_received(first, second, RequestVote(1, 0, 0))
-        address = first.dialer.peers[1]
+        address = second.address
         idle = [await asyncio.open_connection(*address) for _ in range(MAX_UNIDENTIFIED + 1)]
         assert await idle[0][0].read() == b"", "the oldest is dropped"
         assert len(second.transport._acceptor._unidentified) == MAX_UNIDENTIFIED
@@ -349,8 +361,8 @@ def test_an_incomplete_handshake_times_out(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr("raftimpl.running.peer_protocol.HANDSHAKE_TIMEOUT_S", 0.1)
 
     async def main() -> None:
-        async with pair() as (first, _):
-            reader, writer = await asyncio.open_connection(*first.dialer.peers[1])
+        async with pair() as (_, second):
+            reader, writer = await asyncio.open_connection(*second.address)
             writer.write(b"\0\0")
             assert await reader.read() == b""
             writer.close()
@@ -360,8 +372,8 @@ def test_an_incomplete_handshake_times_out(monkeypatch: pytest.MonkeyPatch) -> N
 
 @on_a_loop
 async def test_a_too_long_handshake_ends_the_connection() -> None:
-    async with pair() as (first, _):
-        reader, writer = await asyncio.open_connection(*first.dialer.peers[1])
+    async with pair() as (_, second):
+        reader, writer = await asyncio.open_connection(*second.address)
         writer.write((MAX_HANDSHAKE_BYTES + 1).to_bytes(4))
         assert await reader.read() == b""
         writer.close()
@@ -413,7 +425,7 @@ async def test_a_server_of_another_cluster_is_refused() -> None:
 @on_a_loop
 async def test_garbage_ends_only_its_connection() -> None:
     async with pair() as (first, second):
-        host, port = first.dialer.peers[1]
+        host, port = second.address
         for garbage in (b"GET / HTTP/1.1\r\n\r\n", b"\0\0\0\4junk", b"\xff" * 8):
             reader, writer = await asyncio.open_connection(host, port)
             writer.write(garbage)

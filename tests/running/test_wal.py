@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from raftcheck.torture.simulated.file_system import Crash, PowerSystem
 from raftimpl.core.types import Entry, InvariantViolationError, Persist, Snapshot
 from raftimpl.running.files import Files
 from raftimpl.running.interfaces import DiskError
 from raftimpl.running.wal import Identity, Replay, WriteAheadLog, create_log, damaged
-from tests.running.power import Crash, PowerSystem
 from tests.running.writes import folded, next_write, some_writes
 
 FOLDER, SYNCED = Path("/wal"), Path("/synced")

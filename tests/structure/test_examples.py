@@ -22,6 +22,7 @@ import pytest
 from raftcheck.torture.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
+from tests.toolchains import etcdctl
 
 DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
 PICTURES = ROOT / "docs" / "images"
@@ -48,7 +49,9 @@ def examples(path: Path) -> list[re.Match[str]]:
 
 @pytest.mark.thorough(but=["[README]", "[check]", "[run]", "[judge]", "[protocols]", "[stories]"])
 @pytest.mark.parametrize("path", [path for path in DOCUMENTS if examples(path)], ids=lambda path: path.stem)
-def test_examples_print_what_is_shown(path: Path, tmp_path: Path, request: pytest.FixtureRequest) -> None:
+def test_examples_print_what_is_shown(
+    path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
+) -> None:
     for folder in ("tests", "examples"):
         (tmp_path / folder).symlink_to(ROOT / folder)
     renewed = text = path.read_text(encoding="utf-8")
@@ -60,7 +63,7 @@ def test_examples_print_what_is_shown(path: Path, tmp_path: Path, request: pytes
                 continue
             if block["note"] == "cluster":
                 if shutil.which("etcdctl") is None:
-                    pytest.skip("etcdctl is not installed")
+                    monkeypatch.setenv("PATH", str(etcdctl().parent), prepend=os.pathsep)
                 ports = cluster.enter_context(running_cluster(tmp_path))
                 continue
             code = replace_all(block["code"], ports)

@@ -42,11 +42,6 @@ def test_a_seed_repeats_the_schedule() -> None:
     assert {fault.kind for faults in schedules for fault in faults} == set(FAULT_KINDS)
 
 
-def test_a_broken_virtual_disk_is_no_mutant_of_a_process(capsys: pytest.CaptureFixture[str]) -> None:
-    assert main(["torture", "--mutant", "skips-syncs"]) == 2
-    assert "give --simulated" in capsys.readouterr().err
-
-
 def through_a_proxy(talk: Callable[[Proxy, asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]) -> None:
     """Talk to an echo through a proxy."""
 

@@ -9,12 +9,12 @@ from raftcheck.cli.main import main
 from raftcheck.oracle.history import judge as history_judge
 from raftcheck.torture.checks import FAULTS, HISTORY, TRACE
 from raftcheck.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
-from raftcheck.torture.runs import Plan, torture
-from raftcheck.torture.virtual_cluster import FAULT_KINDS
+from raftcheck.torture.runs import FAULTS_PER_SIMULATION, Plan, torture
+from raftcheck.torture.simulated.faults import FAULT_KINDS
 
 CAUGHT = {
     "sends-before-sync": (3, "trace"),
-    "skips-syncs": (3, "trace"),
+    "skips-syncs": (3, "servers"),
     "forgets-vote": (3, "trace"),
     "confirms-reads-at-once": (3, "history"),
     "answers-reads-before-apply": (3, "history"),
@@ -26,6 +26,12 @@ CAUGHT = {
     "never-ends-leases": (3, "leases"),
     "tells-no-watches": (3, "watches"),
     "keeps-incarnation": (3, "liveness"),
+    "forgets-commit-index": (3, "restarts"),
+    "lists-requested-roles": (3, "majorities"),
+    "refuses-unknown-members": (3, "majorities"),
+    "obeys-uncommitted-removal": (3, "majorities"),
+    "admits-empty-folders": (3, "empty folders"),
+    "appends-stale-changes": (3, "members"),
     "never-persist-vote": (3, "trace"),
     "half-rounded-up": (4, "trace"),
     "half-rounded-down": (5, "trace"),
@@ -34,7 +40,7 @@ CAUGHT = {
 }
 """By mutant: in a cluster of how many servers, and by which judge, it is found out."""
 
-SEEDS = range(1, 31)
+SEEDS = range(1, 61)
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
 LATE = ("trace", "history")
@@ -48,10 +54,7 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     assert run.verdict == "not violated", run.findings
     assert run.outcomes["ok"] > 20  # each fault stops a cluster of two
     assert run.counts["crashes"] > 0
-
-
-def test_a_promotion_at_the_very_end_is_no_difference_of_the_stores(tmp_path: Path) -> None:
-    assert not torture(Plan(72), tmp_path).findings
+    assert run.counts["majorities left alone"] > 0
 
 
 def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
@@ -82,7 +85,7 @@ def test_fewer_faults_are_the_first_ones() -> None:
 def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
     servers, judge = CAUGHT[name]
-    most = 1 if judge in LATE else 5
+    most = 1 if judge in LATE else 20
     for seed in SEEDS:
         run = torture(Plan(seed, servers, mutant_named(name)), tmp_path, most)
         if judge in {finding.judge for finding in run.findings}:
@@ -115,7 +118,7 @@ def test_what_the_command_finds_can_be_done_again(tmp_path: Path, capsys: pytest
     shown = capsys.readouterr().out
     assert shown.startswith("VIOLATED")
     again = next(line.split()[1:] for line in shown.splitlines() if line.startswith("    raftproof torture"))
-    assert int(again[again.index("--faults") + 1]) < 12
+    assert int(again[again.index("--faults") + 1]) < FAULTS_PER_SIMULATION
     assert main([*again, "--keep", str(tmp_path / "again")]) == 1
     judge = next(line.split()[1:] for line in shown.splitlines() if line.startswith("    raftproof judge trace"))
     assert main(judge) == 1

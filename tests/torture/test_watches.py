@@ -5,7 +5,7 @@ import pytest
 pytest.importorskip("google.protobuf")
 pytest.importorskip("sortedcontainers")
 
-from raftcheck.torture.watches import Change, store_changes, watch_differences
+from raftcheck.torture.simulated.watches import Change, store_changes, watch_differences
 from raftimpl.store.requests import DeleteRange, Put, Txn
 from raftimpl.store.store import Store
 

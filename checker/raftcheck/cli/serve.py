@@ -43,6 +43,7 @@ OPTIONS = {
         "existing: join a cluster, after `etcdctl member add`. [default: new]", "new|existing"
     ),
     "initial-cluster-token": TOKEN,
+    "force-new-cluster": option("After the loss of a majority: keep the data, and remove all other members.", BOOL),
     "heartbeat-interval": option("[default: 100]", "MS"),
     "election-timeout": option("At least 5 heartbeat intervals. [default: 1000]", "MS"),
     "pre-vote": option("Start an election only if it would be won. [default: true]", BOOL),
@@ -95,8 +96,8 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
 
     Variables such as ETCD_DATA_DIR set options too. Options of etcd that have no meaning here cause a warning.
 
-    Exit codes: 0 stopped as requested, 2 invalid options, or an unusable disk or address (see the log), 70 stopped
-    because the data contradicts Raft's guarantees.
+    Exit codes: 0 stopped as requested, or removed from the cluster, 2 invalid options, or an unusable disk or address
+    (see the log), 70 stopped because the data contradicts Raft's guarantees.
 
     \b
     Examples:

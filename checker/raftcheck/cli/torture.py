@@ -42,10 +42,10 @@ def torture(
     be harmless, a damaged byte in fsynced data, which the server must refuse, and servers that lose their disk and are
     replaced. A seed repeats the faults, not the result.
 
-    With --simulated, complete servers run on virtual disks and a virtual network. A run takes about half a second, and
-    includes lost, repeated and reordered messages, crashes during a sync, and wrong clocks. The same seed gives the
-    same run, to the byte. A run that finds a violation is repeated with as few of its first faults as possible. Half of
-    the seeds use PreVote.
+    With --simulated, complete servers run on virtual disks and virtual TCP. A run takes a few seconds. It has lost,
+    repeated and reordered messages, crashes during a sync, wrong clocks, and operators who change the members. Then
+    each majority of the voters is left alone, and must write. The same seed gives the same run, to the byte. A run that
+    finds a violation is repeated with as few of its first faults as possible. Half of the seeds use PreVote.
 
     After the last fault the cluster must recover completely. The files of a run with findings are kept for raftproof
     judge.

@@ -22,7 +22,6 @@ from raftcheck.tasks import Tasks, tasks_on
 from raftcheck.torture.mutants import MUTANTS, mutant_named
 from raftcheck.torture.report import document_of, text_of, verdict_of
 from raftcheck.torture.runs import Plan, TortureRun, torture, with_fewest_faults
-from raftcheck.torture.virtual_io import VirtualDisk
 
 
 def torture_and_report(
@@ -45,8 +44,6 @@ def torture_and_report(
     if not simulated:
         if ray:
             raise ModelError("--ray needs --simulated")
-        if broken and broken.build.disk is not VirtualDisk:
-            raise ModelError(f"{mutant} has a broken virtual disk: give --simulated")
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
     plan = Plan(seed, servers, broken, None if simulated else seconds, faults)

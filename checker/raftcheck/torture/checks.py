@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import NamedTuple, TypeVar
 
 from raftcheck.oracle import UnreadableError, judge_history, judge_trace
-from raftcheck.torture.clients import HistoryRecorder
+from raftcheck.torture.clients import CompletedOperation, HistoryRecorder
 from raftcheck.torture.requests import result_of, written_keys
 from raftimpl.store.errors import RequestError
 from raftimpl.store.machine import Machine
@@ -28,6 +28,9 @@ class Finding(NamedTuple):
 
 HISTORY, TRACE, FAULTS = "history.jsonl", "trace.jsonl", "faults.txt"
 """The files of a run."""
+
+LOG = "servers.log"
+"""In a simulated run: the logs of all servers, the faults and the calls of operators, in virtual time."""
 
 
 async def remaining(problem: Callable[[], Awaitable[T]], timeout_s: float) -> T:
@@ -64,13 +67,13 @@ def store_findings(machines: Sequence[Machine], history: HistoryRecorder) -> Ite
             yield Finding("stores", f"the {what} differ at the end: {values}")
     if machines:
         store = max(machines, key=lambda machine: machine.applied_index).store
-        yield from missing_writes(history, store)
+        yield from missing_writes(history.successful, store)
         yield from wrong_reads(history, store)
 
 
-def missing_writes(history: HistoryRecorder, store: Store) -> Iterator[Finding]:
+def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> Iterator[Finding]:
     """Yield the first acknowledged write that the store does not have at the acknowledged revision."""
-    for write in history.successful:
+    for write in acknowledged:
         if written := written_keys(write.operation, write.result):
             events = dict(store.changes(write.revision, 1)).get(write.revision, ())
             stored = {e.kv.key.decode(): None if e.is_deletion else e.kv.value.decode() for e in events}

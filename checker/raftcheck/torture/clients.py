@@ -31,9 +31,12 @@ class UnknownOutcomeError(Exception):
 class Servers(Protocol):
     """The servers of a cluster, as clients see them; and how long clients wait between requests and for responses."""
 
-    servers: int
     max_pause_s: float
     request_timeout_s: float
+
+    @property
+    def servers(self) -> int:
+        """Their number."""
 
     async def send_request(self, server: int, request: Write | Range) -> Any:
         """Send a request to a server; return the response. Raises RefusedError or UnknownOutcomeError."""

@@ -1,27 +1,33 @@
 """Broken servers that `raftproof torture` must catch: a wrong rule in the core, or a wrong order around it."""
 
 from collections.abc import Mapping
+from contextlib import nullcontext
 from typing import Any, NamedTuple
+from unittest.mock import patch
 
 from msgspec.structs import replace
 
 from raftcheck.model import ModelError
 from raftcheck.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftcheck.raft.rules import split_name, variant_named
-from raftcheck.torture.virtual_cluster import Build
-from raftcheck.torture.virtual_io import VirtualDisk
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send
+from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
+from raftimpl.running.backend import NodeBackend
+from raftimpl.running.folder import Folder
 from raftimpl.running.node import Node
-from raftimpl.store.machine import decode_batch, encode_batch, from_snapshot
-from raftimpl.store.requests import LeaseExpire
+from raftimpl.running.peer_protocol import Handshake, PeerError
+from raftimpl.running.server import Build
+from raftimpl.running.transport import TcpTransport
+from raftimpl.store.contents import Steps
+from raftimpl.store.machine import Machine, decode_batch, encode_batch, from_snapshot
+from raftimpl.store.requests import LeaseExpire, Member
 
 
 class Mutant(NamedTuple):
     """A broken server: the name, and the class that replaces a correct one. Its docstring is the description."""
 
     name: str
-    broken: type[Raft] | type[Node] | type[VirtualDisk]
+    broken: type[Any]
 
     @property
     def description(self) -> str:
@@ -31,8 +37,8 @@ class Mutant(NamedTuple):
     def build(self) -> Build:
         """The classes of the server. With a wrong rule in the core, the server does not check itself."""
         if issubclass(self.broken, Raft):
-            return Build(variant=self.broken, node=Unwatched)
-        return Build(node=self.broken) if issubclass(self.broken, Node) else Build(disk=self.broken)
+            return Build(raft=self.broken, node=Unwatched)
+        return Build._make(self.broken if issubclass(self.broken, correct) else correct for correct in Build())
 
 
 class ReordersOutputs(Node):
@@ -67,14 +73,14 @@ class AnswersReadsBeforeApply(ReordersOutputs):
     early = (ReadReady,)
 
 
-class SkipsSyncs(VirtualDisk):
-    """Every other sync returns without writing; the next one writes its data."""
+class SkipsSyncs(Folder):
+    """Every other write to the log is not fsynced. Only a power failure shows that, so it needs --simulated."""
 
-    _skipped = False
+    _skips = False
 
     async def sync(self) -> None:
-        self._skipped = not self._skipped
-        if not self._skipped:
+        self._skips = not self._skips
+        with patch.object(self._log._segment, "sync_data", lambda: None) if self._skips else nullcontext():
             await super().sync()
 
 
@@ -122,26 +128,25 @@ class AcknowledgesProposals(Node):
 class KeepsStoreAtSnapshot(Node):
     """A server that receives a snapshot keeps its old store."""
 
-    def _restore(self, output: Restore) -> None:
-        store = self.machine.store
-        super()._restore(output)
-        self.machine.store = store
+    def _restore(self, snapshot: Snapshot, machine: Machine) -> Steps[None]:
+        machine.store = self.machine.store
+        yield from super()._restore(snapshot, machine)
 
 
 class ForgetsSessionsAtSnapshot(Node):
     """A server that receives a snapshot forgets which batches are already applied."""
 
-    def _restore(self, output: Restore) -> None:
-        super()._restore(output)
-        self.machine.sessions.clear()
+    def _restore(self, snapshot: Snapshot, machine: Machine) -> Steps[None]:
+        yield from super()._restore(snapshot, machine)
+        machine.sessions.clear()
 
 
-class KeepsIncarnation(VirtualDisk):
+class KeepsIncarnation(Folder):
     """Every start of a server has the incarnation number 1."""
 
-    def open(self) -> VirtualDisk:
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
         self.incarnation = 1
-        return self
 
 
 class NeverEndsLeases(Node):
@@ -158,13 +163,70 @@ class NotifiesNoWatches(Node):
         pass
 
 
+# Faults in membership and recovery that this server once had
+
+
+class ForgetsCommitIndex(Folder):
+    """A restarted server serves its last snapshot until there is a leader."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.commit_index = 0
+
+
+class ListsRequestedRoles(NodeBackend):
+    """A new member is listed as a voter at once, but only promoted if it is less than a heartbeat behind."""
+
+    def members(self) -> tuple[Member, ...]:
+        return tuple(self._node.roster.members.values())
+
+    async def promote_member(self, member: int) -> None:
+        read_s = await self._node.measure_read()
+        if read_s is not None and read_s < self._node.timing.heartbeat_interval:
+            await super().promote_member(member)
+
+
+class RefusesUnknownMembers(TcpTransport):
+    """A server that has missed the addition of a member refuses its connections."""
+
+    def _expected_sender(self, handshake: Handshake) -> Member:
+        if handshake.sender not in self.roster.contacts():
+            raise PeerError(f"server {handshake.sender} is unknown")
+        return super()._expected_sender(handshake)
+
+
+class ObeysUncommittedRemoval(TcpTransport):
+    """A server refuses a member as soon as its log has the removal, committed or not."""
+
+    def _expected_sender(self, handshake: Handshake) -> Member:
+        removed = self.node.raft.configuration(self.node.state).removed
+        if handshake.sender in removed:
+            raise PeerError(f"server {handshake.sender} was removed")
+        return super()._expected_sender(handshake)
+
+
+class AdmitsEmptyFolders(Folder):
+    """A server does not tell a founder with an empty data folder that it has run before."""
+
+    @property
+    def seen_peers(self) -> frozenset[int]:
+        return frozenset()
+
+
+class AppendsStaleChanges(Node):
+    """The leader appends a change of members even if another one came first."""
+
+    def _is_stale_change(self, input: Input) -> bool:
+        return False
+
+
 class Unwatched(Node):
     """A server without its built-in checks, so that the checks of torture must find the bug."""
 
     require = staticmethod(lambda before, step: None)
 
 
-DRIVER_MUTANTS: Mapping[str, type[Node] | type[VirtualDisk]] = {
+DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "sends-before-sync": SendsBeforeSync,
     "applies-before-sync": AppliesBeforeSync,
     "answers-reads-before-apply": AnswersReadsBeforeApply,
@@ -178,8 +240,14 @@ DRIVER_MUTANTS: Mapping[str, type[Node] | type[VirtualDisk]] = {
     "tells-no-watches": NotifiesNoWatches,
     "skips-syncs": SkipsSyncs,
     "keeps-incarnation": KeepsIncarnation,
+    "forgets-commit-index": ForgetsCommitIndex,
+    "lists-requested-roles": ListsRequestedRoles,
+    "refuses-unknown-members": RefusesUnknownMembers,
+    "obeys-uncommitted-removal": ObeysUncommittedRemoval,
+    "admits-empty-folders": AdmitsEmptyFolders,
+    "appends-stale-changes": AppendsStaleChanges,
 }
-"""Mutants of the code around the core: node and disk."""
+"""Mutants of the code around the core."""
 
 MUTANTS = {name: Mutant(name, broken) for name, broken in DRIVER_MUTANTS.items()} | {
     name: Mutant(name, mutant.variant) for name, mutant in CORE_MUTANTS.items()

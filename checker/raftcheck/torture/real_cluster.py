@@ -22,8 +22,8 @@ from raftcheck.torture.proxies import Proxy
 from raftcheck.torture.schedule import LEADER, Fault, Kinds, Link
 from raftimpl.running.configuration import configuration_of, options_of
 from raftimpl.running.folder import Folder
-from raftimpl.running.node import machine_from_disk
 from raftimpl.running.server import EXIT_UNUSABLE
+from raftimpl.running.snapshotter import machine_from_disk
 from raftimpl.running.wal import decode_position
 from raftimpl.store.machine import Machine
 
@@ -120,10 +120,7 @@ class RealCluster(Gateway):
         configuration = configuration_of(options_of(self.options(server), "options"))
         folder = Folder.create_or_open(self.data_of(server), configuration.members)
         try:
-            machine = machine_from_disk(folder)
-            for index, entry in enumerate(folder.durable.log.entries, folder.durable.log.first_index):
-                machine.apply(index, entry.command, configuration=entry.configuration)
-            return machine
+            return machine_from_disk(folder, folder.durable.log.last_index)
         finally:
             folder.close()
 

@@ -13,8 +13,11 @@ JUDGES = (
     "the servers' trace: the specification allows every step (raftproof judge trace)",
     "every acknowledged write is in the store at the end, at the revision of its response",
     "every read, also a serializable one, returned the data of the revision in its response",
-    "watches: every change of the server's store arrives once, in order (simulated runs only)",
     "after the last fault: writes succeed on all servers, leases expire, all servers have equal stores",
+    "watches: every change of the server's store arrives once, in order (simulated runs only)",
+    "listed voters and answered changes are committed; restarts do not go back (simulated runs only)",
+    "any majority of the voters, left alone, writes and has all acknowledged writes (simulated runs only)",
+    "backups, a restore and --force-new-cluster lose no write; wiped servers do not start (simulated runs only)",
 )
 
 SHOWN = 30
@@ -56,6 +59,7 @@ def lines_of_findings(run: TortureRun) -> Iterator[str]:
         first, *more = finding.what.splitlines()
         yield f"  {finding.judge}: {first}"
         yield from (f"    {line}" for line in more[:SHOWN])
+    yield f"  logs and recordings: {run.folder}"
     yield "  to repeat the run:"
     yield f"    {shlex.join(run.repeat)}"
     yield "  to judge it again:"

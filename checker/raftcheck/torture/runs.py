@@ -16,24 +16,29 @@ from random import Random
 from typing import Literal
 
 from raftcheck.raft.rules import variant_options
-from raftcheck.torture import real_cluster, virtual_cluster, virtual_time
-from raftcheck.torture.checks import FAULTS, HISTORY, TRACE, Finding, judge_files, remaining, store_findings
+from raftcheck.torture import real_cluster
+from raftcheck.torture.checks import FAULTS, HISTORY, LOG, TRACE, Finding, judge_files, remaining, store_findings
 from raftcheck.torture.clients import Client, HistoryRecorder
 from raftcheck.torture.mutants import Mutant
 from raftcheck.torture.real_cluster import RealCluster
 from raftcheck.torture.requests import get_all
 from raftcheck.torture.schedule import Fault, schedule
+from raftcheck.torture.simulated import virtual_time
+from raftcheck.torture.simulated.cluster import VirtualCluster
+from raftcheck.torture.simulated.faults import FAULT_KINDS
+from raftcheck.torture.simulated.operators import SPARES
+from raftcheck.torture.simulated.server import logging_to
 from raftcheck.torture.trace_merge import count_events, merge_traces
-from raftcheck.torture.virtual_cluster import Build, VirtualCluster
+from raftimpl.running.server import Build
 
 CLIENTS = 4
 
 FINAL_CLIENT = 1_000
 """The id of the client that checks the cluster after the last fault."""
 
-FAULTS_PER_SIMULATION = 12
+FAULTS_PER_SIMULATION = 18
 
-VIRTUAL_SECONDS = 12.0
+VIRTUAL_SECONDS = 15.0
 """Duration of the requests and faults in a simulated run."""
 
 REAL_SECONDS_PER_FAULT = 2.0
@@ -62,8 +67,8 @@ class Plan:
     @property
     def schedule(self) -> tuple[Fault, ...]:
         if self.seconds is None:
-            kinds = virtual_cluster.FAULT_KINDS
-            return schedule(self.name, self.servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, kinds)[: self.faults]
+            servers = self.servers + SPARES
+            return schedule(self.name, servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, FAULT_KINDS)[: self.faults]
         faults = max(1, int(self.seconds / REAL_SECONDS_PER_FAULT))
         return schedule(self.name, self.servers, self.seconds, faults, real_cluster.FAULT_KINDS)
 
@@ -109,7 +114,8 @@ def torture(plan: Plan, folder: Path, max_findings: int | None = None) -> Tortur
     Stop judging after `max_findings`: explaining a finding can take longer than finding it.
     """
     started = time.monotonic()
-    run = (virtual_time.run if plan.seconds is None else asyncio.run)(run_cluster(plan, folder))
+    folder.mkdir(parents=True, exist_ok=True)
+    run = virtual_time.run(simulate(plan, folder)) if plan.seconds is None else asyncio.run(run_cluster(plan, folder))
     findings = list(islice(chain(run.findings, judge_files(folder)), max_findings))
     return replace(run, findings=findings, seconds=time.monotonic() - started)
 
@@ -124,6 +130,11 @@ def with_fewest_faults(plan: Plan, folder: Path) -> TortureRun:
     return torture(replace(plan, faults=most), folder)
 
 
+async def simulate(plan: Plan, folder: Path) -> TortureRun:
+    with logging_to(folder / LOG):
+        return await run_cluster(plan, folder)
+
+
 async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     """Run a cluster with clients and faults; check that it recovers; write the files of the run."""
     loop = asyncio.get_running_loop()
@@ -131,7 +142,7 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     cluster: VirtualCluster | RealCluster
     if plan.seconds is None:
         build = plan.mutant.build if plan.mutant else Build()
-        cluster = VirtualCluster(plan.name, plan.servers, build._replace(pre_vote=plan.seed % 4 >= 2))
+        cluster = VirtualCluster(plan.name, plan.servers, build, history, FAULT_KINDS)
     else:
         cluster = RealCluster(folder, plan.servers, plan.mutant and plan.mutant.name)
 
@@ -151,7 +162,6 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
     trace = list(merge_traces(parts, cluster.names[: plan.servers], " ".join(plan.command)))
     cluster.counts.update(count_events(trace))
-    folder.mkdir(parents=True, exist_ok=True)
     (folder / HISTORY).write_bytes(b"".join(history.lines))
     (folder / TRACE).write_bytes(b"".join(trace))
     (folder / FAULTS).write_text("".join(f"{fault}\n" for fault in faults), encoding="utf-8")
@@ -173,10 +183,12 @@ async def recovery_findings(cluster: VirtualCluster | RealCluster, client: Clien
     timeout_s = cluster.recovery_timeout_s
     for server in range(cluster.servers):
         if await remaining(partial(client.fails_to_write, server), timeout_s):
-            yield Finding("liveness", f"after {timeout_s:g} s without faults no write succeeds at server s{server}")
+            yield Finding(
+                "liveness", f"after {timeout_s:g} s without faults no write succeeds at {cluster.name_of(server)}"
+            )
             return
         if await client.perform(get_all(), server) is None:
-            yield Finding("liveness", f"no read succeeds at server s{server}")
+            yield Finding("liveness", f"no read succeeds at {cluster.name_of(server)}")
             return
     if leases := await remaining(cluster.leases, timeout_s):
         yield Finding("leases", f"leases {leases} did not expire without keep-alive requests")

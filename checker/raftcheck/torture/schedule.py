@@ -30,10 +30,11 @@ class Fault(NamedTuple):
 
     def aimed(self, leader: int | None, servers: int) -> "Fault":
         """Return the fault with different servers as `victim` and `other`, if there are two."""
-        victim = self.victim
-        if victim == LEADER:
-            victim = self.other if leader is None else leader
-        return self._replace(victim=victim, other=self.other if self.other != victim else (victim + 1) % servers)
+        other = self.other % servers  # the cluster may have shrunk
+        victim = self.victim % servers
+        if self.victim == LEADER:
+            victim = other if leader is None else leader
+        return self._replace(victim=victim, other=other if other != victim else (victim + 1) % servers)
 
     def links(self, servers: int) -> set[Link]:
         """Return the links that a network fault affects, by default all from and to the victim."""
@@ -53,7 +54,7 @@ class Fault(NamedTuple):
 
 
 Kinds = Mapping[str, tuple[int, Callable[[Any, Fault], Any]]]
-"""The kinds of faults: the weight of each in the random choice, and a generator that starts the fault and ends it."""
+"""The kinds of faults: the weight of each in the random choice, and a function that starts the fault and ends it."""
 
 
 def schedule(name: str, servers: int, seconds: float, faults: int, kinds: Kinds) -> tuple[Fault, ...]:

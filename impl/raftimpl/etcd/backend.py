@@ -66,13 +66,13 @@ class Backend(Protocol):
         """Return the state of the log, and the counters since the start of the server."""
 
     def members(self) -> tuple[Member, ...]:
-        """Return all members of the cluster, ordered by id."""
+        """Return all members of the cluster, ordered by id, with their committed roles."""
 
     def client_urls(self, member: Member) -> Sequence[str]:
         """Return a member's URLs for clients, if it has announced them."""
 
     async def add_member(self, peer_urls: tuple[str, ...], is_learner: bool) -> Member:
-        """Add a member that has not started yet. It becomes a voter, or remains a learner, when it has caught up."""
+        """Add a learner that has not started yet. Without `is_learner`, it becomes a voter when it has caught up."""
 
     async def remove_member(self, member: int) -> None:
         """Remove a member. Its id is never used again."""

@@ -26,6 +26,11 @@ PAGE_BYTES = 512
 MAX_SNAPSHOTS = 4
 """Snapshots to send at a time: each holds a copy of the store's maps."""
 
+STALE_BACKUP = (
+    "raftproof: this server reaches no majority, so its backup could lack acknowledged writes: use another server; if"
+    " the majority is lost, restart this one with --force-new-cluster"
+)
+
 
 class Cluster:
     """Lists and changes the members. As in etcd, the headers have no revision."""
@@ -142,7 +147,13 @@ class Maintenance:
             return response
 
     async def snapshot(self, _: rpc.SnapshotRequest) -> AsyncIterator[rpc.SnapshotResponse]:
-        """Yield a snapshot in our own format, followed by its SHA-256 hash."""
+        """Yield a snapshot in our own format, followed by its SHA-256 hash. It has every acknowledged write."""
+        try:
+            await self._backend.confirm_read()
+        except RequestError as error:
+            if error == errors.timed_out():
+                raise RequestError(Code.FAILED_PRECONDITION, STALE_BACKUP) from None
+            raise
         if self._snapshots.locked():
             raise RequestError(Code.RESOURCE_EXHAUSTED, f"raftproof: {MAX_SNAPSHOTS} snapshots are being sent already")
         async with self._snapshots:

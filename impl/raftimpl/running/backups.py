@@ -9,7 +9,7 @@ from typing import BinaryIO
 from raftimpl.core.types import MalformedInputError
 from raftimpl.etcd.maintenance import PAGE_BYTES
 from raftimpl.running.configuration import ConfigurationError, ServerOptions, data_dir_of, members_of
-from raftimpl.running.files import CHUNK_BYTES
+from raftimpl.running.files import CHUNK_BYTES, SYSTEM_CALLS, SystemCalls
 from raftimpl.running.folder import RESTORED_INDEX, Members, restore_folder
 from raftimpl.running.snapshots import MAX_SNAPSHOT_BYTES
 from raftimpl.store.contents import Contents
@@ -99,7 +99,11 @@ def with_later_revision(contents: Contents, increase: int) -> Contents:
 
 
 def restore(
-    file: BinaryIO, options: ServerOptions, skip_hash_check: bool = False, bump_revision: int = 0
+    file: BinaryIO,
+    options: ServerOptions,
+    skip_hash_check: bool = False,
+    bump_revision: int = 0,
+    system: SystemCalls = SYSTEM_CALLS,
 ) -> tuple[Store, Members]:
     """Create the data folder of one server of a new cluster that begins with the store in a backup.
 
@@ -110,5 +114,5 @@ def restore(
     members_of(options)  # raises for invalid options
     machine = Machine()
     machine.store, machine.applied_index = read_backup(file, skip_hash_check, bump_revision), RESTORED_INDEX
-    members = restore_folder(data_dir_of(options), machine.to_snapshot(), partial(members_of, options))
+    members = restore_folder(data_dir_of(options), machine.to_snapshot(), partial(members_of, options), system)
     return machine.store, members

@@ -16,6 +16,7 @@ from raftimpl.core.types import RaftError
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.etcd.tls import ClientTls as TlsFiles
 from raftimpl.running.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
+from raftimpl.running.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.running.folder import Members, recorded_members
 from raftimpl.running.limits import Limits, Retention, Timing
 from raftimpl.running.logs import LEVELS
@@ -49,6 +50,7 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     initial_cluster: str = ""
     initial_cluster_state: str = "new"
     initial_cluster_token: str = "etcd-cluster"
+    force_new_cluster: bool = False
     heartbeat_interval: int = 100
     election_timeout: int = 1000
     pre_vote: bool = True
@@ -174,19 +176,11 @@ def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequenc
         raise ConfigurationError(f"{source}: {error}") from error
 
 
-def configuration_of(options: ServerOptions) -> ServerConfiguration:
+def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS) -> ServerConfiguration:
     o = options
     members = members_of(options)
-    recorded = recorded_members(data_dir_of(options))
-    if recorded and recorded.me.name != o.name:
-        raise ConfigurationError(
-            f"{data_dir_of(options)} belongs to server {recorded.me.name}, not {o.name}: use its name, or another"
-            " --data-dir"
-        )
-    if recorded:  # the members in the options only tell where they are now
-        given = {server.name: server.peer_urls for server in members.servers}
-        known = (replace(server, peer_urls=given.get(server.name, server.peer_urls)) for server in recorded.servers)
-        members = replace(recorded, servers=tuple(known))
+    if recorded := recorded_members(data_dir_of(options), system):
+        members = with_options(recorded, options)
     client_tls = tls_files("", o.cert_file, o.key_file, o.trusted_ca_file, o.client_cert_auth)
     peer_tls = tls_files("peer-", o.peer_cert_file, o.peer_key_file, o.peer_trusted_ca_file, o.peer_client_cert_auth)
     listen_peers = urls_of("listen-peer-urls", o.listen_peer_urls)
@@ -218,6 +212,23 @@ def configuration_of(options: ServerOptions) -> ServerConfiguration:
         retention=retention_of(o.auto_compaction_mode or "periodic", o.auto_compaction_retention or "0"),
         api=api_options_of(options),
     )
+
+
+def with_options(recorded: Members, options: ServerOptions) -> Members:
+    """Return the members of an existing data folder. The options only tell where they are now.
+
+    A single server that never got a name, as after a restore with --data-dir alone, takes the one in the options.
+    """
+    given = {server.name: server.peer_urls for server in members_of(options).servers}
+    if len(recorded.servers) == 1 and recorded.me.name == ServerOptions().name:
+        recorded = recorded.with_me(replace(recorded.me, name=options.name))
+    if recorded.me.name != options.name:
+        raise ConfigurationError(
+            f"{data_dir_of(options)} belongs to server {recorded.me.name}, not {options.name}: use its name, or another"
+            " --data-dir"
+        )
+    known = (replace(server, peer_urls=given.get(server.name, server.peer_urls)) for server in recorded.servers)
+    return replace(recorded, servers=tuple(known))
 
 
 def api_options_of(options: ServerOptions) -> ApiOptions:

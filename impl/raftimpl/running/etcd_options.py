@@ -30,7 +30,7 @@ WITHOUT_EFFECT = {
 """Patterns of the options that are accepted with a warning, and its reason."""
 
 UNSUPPORTED = {
-    "(peer-)?auto-tls|force-new-cluster": "false",
+    "(peer-)?auto-tls": "false",
     "discovery(-srv)?|(peer-)?(cert-)?allowed-(cn|hostname)|client-cert-allowed-hostname|(client|peer)-crl-file": "",
     "discovery-srv-name|peer-client-(cert|key)-file": "",
     "cors|host-whitelist": "*",

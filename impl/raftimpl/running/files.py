@@ -10,7 +10,9 @@ import os
 import stat
 import zlib
 from collections.abc import Iterator
+from concurrent.futures import Executor, ThreadPoolExecutor
 from pathlib import Path
+from random import Random, SystemRandom
 from typing import Self, TypeVar
 
 import msgspec
@@ -21,6 +23,9 @@ T = TypeVar("T")
 
 CHUNK_BYTES = 1 << 20
 """Bytes to read at once."""
+
+FREED_BYTES = 16 << 20
+"""Disk space to free at once. Freeing gigabytes can block all fsyncs for longer than an election timeout."""
 
 MAX_FILE_BYTES = 2 << 30
 """More than any log segment has. Without a limit, a sparse file could fill the memory."""
@@ -47,7 +52,12 @@ ADVICE = {
 
 
 class SystemCalls:
-    """The system calls for disks. Tests replace them to simulate power failures."""
+    """The system calls for disks, threads and random numbers. Simulations replace them."""
+
+    random: Random = SystemRandom()
+
+    def threads(self, count: int, name: str) -> Executor:
+        return ThreadPoolExecutor(count, name)
 
     open = staticmethod(os.open)
     close = staticmethod(os.close)
@@ -65,6 +75,9 @@ class SystemCalls:
     def is_regular(self, descriptor: int) -> bool:
         """Return whether an open file is a regular file: not a folder, FIFO, socket or device."""
         return stat.S_ISREG(os.fstat(descriptor).st_mode)
+
+    def size(self, descriptor: int) -> int:
+        return os.fstat(descriptor).st_size
 
     flock = staticmethod(fcntl.flock)
 
@@ -116,6 +129,14 @@ class File:
     def truncate(self, size: int) -> None:
         with disk_errors("truncate", self.path):
             self._system.ftruncate(self._descriptor, size)
+
+    def shrink_gradually(self) -> None:
+        """Free the space of a removed file in parts, before `close` frees the rest."""
+        with disk_errors("truncate", self.path):
+            sizes = range(self._system.size(self._descriptor) - FREED_BYTES, 0, -FREED_BYTES)
+        for size in sizes:
+            self.truncate(size)
+            self.sync()
 
     def sync_data(self) -> None:
         with disk_errors("sync", self.path):

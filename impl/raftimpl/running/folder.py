@@ -6,6 +6,7 @@
     peers          the latest epochs of the other servers
     wal/           the write-ahead log, in segments
     synced         the position up to which the log is durable
+    committed      the index up to which the log is known to be committed
     snapshots/     snapshots of the state machine
 
 `identity` is written last; a folder without it was never fully created.
@@ -18,9 +19,9 @@ refuse it.
 
 import asyncio
 import os
-import secrets
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Executor, Future
+from contextlib import suppress
 from pathlib import Path
 from threading import Lock
 from typing import TypeVar
@@ -29,16 +30,20 @@ from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Snapshot, Value
 from raftimpl.running import wal
-from raftimpl.running.files import SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
+from raftimpl.running.commit_file import CommitFile, encode_index
+from raftimpl.running.files import FREED_BYTES, SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
 from raftimpl.running.interfaces import DiskError
 from raftimpl.running.snapshots import MAX_SNAPSHOT_BYTES, Snapshots, snapshot_index
 from raftimpl.store.requests import Member
 
 T = TypeVar("T")
 
-LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, SNAPSHOTS = NAMES = (
-    "lock", "identity", "epochs", "peers", "wal", "synced", "snapshots"
+LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS = NAMES = (
+    "lock", "identity", "epochs", "peers", "wal", "synced", "committed", "snapshots"
 )  # fmt: skip
+
+LOST_AND_FOUND = "lost+found"
+"""A new file system has this folder in its root, which operators use as the data folder."""
 
 EARLIER_EPOCHS = "openings"
 """The name of the file `epochs` in folders of earlier versions."""
@@ -53,17 +58,22 @@ MAX_EPOCHS = 4_096
 class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers": "members"}):
     """The members of a cluster when this server's data folder was created, and this server's number.
 
-    The cluster began with the servers 0 to `founders` - 1.
+    The cluster began with the servers 0 to `founders` - 1. `generation` counts its recoveries by --force-new-cluster,
+    which remove all other members, also those that the survivor has never heard of.
     """
 
     cluster_id: int
     number: int
     founders: int
     servers: tuple[Member, ...]
+    generation: int = 0
 
     @property
     def me(self) -> Member:
         return next(server for server in self.servers if server.number == self.number)
+
+    def with_me(self, me: Member) -> "Members":
+        return replace(self, servers=tuple(me if server.number == self.number else server for server in self.servers))
 
     @property
     def identity(self) -> wal.Identity:
@@ -81,6 +91,7 @@ class Owner(Value, frozen=True, omit_defaults=True):
     member: str
     founders: int = 0
     members: tuple[Member, ...] = ()
+    generation: int = 0
 
 
 class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "marks"}):
@@ -95,10 +106,10 @@ class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "
     is_published: bool = False
     epochs: tuple[int, ...] = ()
 
-    def opened_again(self, records: int) -> "Epochs":
+    def opened_again(self, records: int, epoch: int) -> "Epochs":
         """Return the epochs after another opening, with this number of log records."""
         kept = self.epochs if self.is_published else self.epochs[:-1]
-        return Epochs(self.count + 1, records, False, (*kept, secrets.randbits(63))[-MAX_EPOCHS:])
+        return Epochs(self.count + 1, records, False, (*kept, epoch)[-MAX_EPOCHS:])
 
 
 class Folder:
@@ -123,10 +134,13 @@ class Folder:
                 f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the folder was last"
                 f" opened: it is an old copy. {wal.LOST_STATE_ADVICE}"
             )
-        self._epochs = epochs.opened_again(self._log.records)
+        self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
         self.incarnation = self._epochs.count
         self._epochs_lock = Lock()
         self.durable = self._log.recovered.durable
+        self._committed = CommitFile(files, path / COMMITTED, self.durable.log.last_index)
+        self.commit_index = self._committed.recovered
+        self._commit_sync: Future[None] | None = None
         snapshot = self.durable.log.snapshot
         if snapshot.last_included_index:
             self._snapshots.verify(snapshot.content)
@@ -141,8 +155,8 @@ class Folder:
             self._log.close()
             raise
         self._failure: BaseException | None = None
-        self._syncing = ThreadPoolExecutor(1, "sync")
-        self._storing = ThreadPoolExecutor(4, "snapshots")
+        self._syncing = files.system.threads(1, "sync")
+        self._storing = files.system.threads(4, "snapshots")
 
     @classmethod
     def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "Folder":
@@ -182,6 +196,11 @@ class Folder:
                 self._files.replace_json(self.path / EPOCHS, published)
                 self._epochs = published
 
+    @property
+    def seen_peers(self) -> frozenset[int]:
+        """The numbers of the servers that have ever connected to this one."""
+        return frozenset(self._peer_epochs)
+
     async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
         """Return whether the server's data folder has the epoch seen last; if so, remember its latest one.
 
@@ -212,7 +231,21 @@ class Folder:
         return self._log.append(write)
 
     async def sync(self) -> None:
+        self._require_usable()
+        if self._log.has_obsolete_segment:  # the rest of `discard_before`
+            self._syncing.submit(self._run_guarded, self._log.discard, FREED_BYTES)
         await self._run(self._syncing, self._log.write, self._log.take_batch())
+
+    def record_commit(self, index: int) -> None:
+        self._run_guarded(self._committed.write, index)
+
+    def sync_commit(self) -> None:
+        if self._committed.is_dirty and (self._commit_sync is None or self._commit_sync.done()):
+            self._commit_sync = self._storing.submit(self._run_guarded, self._committed.sync)
+
+    def record_members(self, members: Members) -> None:
+        """Replace the members in the file `identity`; the ids of the cluster and of this server must be the same."""
+        write_identity(self._files, self.path, members)
 
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         return await self._run(self._storing, self._snapshots.save, index, chunks)
@@ -248,7 +281,7 @@ class Folder:
         self._require_usable()
         if self._log.hard.snapshot.content != snapshot:
             raise DiskError(f"{self.path}: snapshot {snapshot!r} is not part of the durable state")
-        self._syncing.submit(self._run_guarded, self._log.discard)
+        self._syncing.submit(self._run_guarded, self._log.discard, FREED_BYTES)
         self._storing.submit(self._run_guarded, self._snapshots.remove_before, snapshot)
 
     def close(self) -> None:
@@ -257,7 +290,10 @@ class Folder:
             self._failure = ClosedError(f"{self.path} was closed")
             self._syncing.shutdown()
             self._storing.shutdown()
+            with suppress(DiskError):  # the next start would only know an earlier commit index
+                self._committed.sync()
             self._log.close()
+            self._committed.close()
             self._lock.close()
 
     def _require_usable(self) -> None:
@@ -276,7 +312,7 @@ class Folder:
             self._failure = self._failure or error
             raise
 
-    async def _run(self, thread: ThreadPoolExecutor, work: Callable[..., T], *arguments: object) -> T:
+    async def _run(self, thread: Executor, work: Callable[..., T], *arguments: object) -> T:
         """Do some work in another thread, and wait for it. Cancelling this coroutine does not cancel the work."""
         self._require_usable()
         return await asyncio.shield(asyncio.wrap_future(thread.submit(self._run_guarded, work, *arguments)))
@@ -293,7 +329,7 @@ def acquire_lock(files: Files, path: Path) -> File:
     """
     files.make_folder(path)
     names = files.names(path)
-    others = [name for name in names if name.removesuffix(TEMPORARY_SUFFIX) not in NAMES]
+    others = [name for name in names if name.removesuffix(TEMPORARY_SUFFIX) not in (*NAMES, LOST_AND_FOUND)]
     if IDENTITY not in names and others:
         raise DiskError(
             f"{path} is not a data folder, because it contains {others[0]!r}: expected an empty or a new folder"
@@ -357,21 +393,40 @@ def create_folder(files: Files, path: Path, members: Members, hard: wal.HardStat
     wal.create_log(files, path / WAL, path / SYNCED, members.identity, hard)
     files.replace_json(path / EPOCHS, Epochs())
     files.replace_json(path / PEERS, {})
-    owner = Owner(wal.FORMAT, f"{members.cluster_id:x}", f"{members.me.id:x}", members.founders, members.servers)
+    files.replace(path / COMMITTED, encode_index(0))
+    write_identity(files, path, members)
+
+
+def write_identity(files: Files, path: Path, members: Members) -> None:
+    owner = Owner(
+        wal.FORMAT,
+        f"{members.cluster_id:x}",
+        f"{members.me.id:x}",
+        members.founders,
+        members.servers,
+        members.generation,
+    )
     files.replace_json(path / IDENTITY, owner)
 
 
-def recorded_members(path: Path) -> Members | None:
+def is_new_folder(path: Path, system: SystemCalls) -> bool:
+    """Return whether a data folder has yet to be created. Raises DiskError."""
+    return not system.isdir(str(path)) or IDENTITY not in Files(system).names(path)
+
+
+def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members | None:
     """Return the members in the file `identity`; None for a new folder, and for one of an earlier version.
 
     Also None if the file cannot be read: `Folder.create_or_open` will report that.
     """
     try:
-        owner = Files().read_json(path / IDENTITY, Owner)
+        owner = Files(system).read_json(path / IDENTITY, Owner)
     except DiskError:
         return None
     numbers = [server.number for server in owner.members if f"{server.id:x}" == owner.member]
-    return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members) if numbers else None
+    if not numbers:
+        return None
+    return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members, owner.generation)
 
 
 def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:

@@ -1,12 +1,12 @@
-"""The interfaces of a node to its disk and network. Servers use a folder and TCP; simulations use memory."""
+"""The interfaces of a node to its disk and network. Servers use a folder and TCP; tests of the node use memory."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING, Protocol
 
 from raftimpl.core.types import DurableState, Message, Persist, RaftError
-from raftimpl.store.requests import Member
 
 if TYPE_CHECKING:
+    from raftimpl.running.membership import Roster
     from raftimpl.running.node import Node
 
 
@@ -17,7 +17,7 @@ class DiskError(RaftError):
     """
 
 
-class RemovedError(DiskError):
+class RemovedError(RaftError):
     """This server is no longer a member, so its data folder is of no use."""
 
 
@@ -33,6 +33,9 @@ class Disk(Protocol):
 
     durable: DurableState
     """The durable state when the disk was opened."""
+
+    commit_index: int | None
+    """The last index of `record_commit` before the disk was opened; None if an earlier version has not recorded it."""
 
     @property
     def incarnation(self) -> int:
@@ -50,6 +53,12 @@ class Disk(Protocol):
 
     async def sync(self) -> None:
         """Make all appended records durable, in order. Raises DiskError."""
+
+    def record_commit(self, index: int) -> None:
+        """Record that the durable log is committed up to an index. This survives the process. Raises DiskError."""
+
+    def sync_commit(self) -> None:
+        """Begin to make the recorded commit index survive a power failure, too."""
 
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         """Store the state machine after the entry at `index`, durably; return the snapshot's name. Raises DiskError.
@@ -76,8 +85,8 @@ class Transport(Protocol):
     def start(self, node: "Node") -> None:
         """Start to pass received messages to the node."""
 
-    def set_members(self, members: Mapping[int, Member]) -> None:
-        """Connect to the current members, by their numbers, and to no others."""
+    def set_roster(self, roster: "Roster") -> None:
+        """Connect to the contacts in a roster, and end the connections of removed servers."""
 
     def refuse(self, sender: int, reason: str) -> None:
         """Log that a server has sent an invalid message, and end its connection for messages."""

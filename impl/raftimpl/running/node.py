@@ -4,33 +4,38 @@ Everything runs on one event loop. Each round passes all queued inputs to the co
 fsync, and only then sends messages, applies entries and answers clients. So no output is executed before the Persist
 outputs that precede it are durable, and many clients share an fsync (group commit).
 
+A large entry is applied in slices while later rounds run, so the state machine may be behind the core's commit index.
+
 A node stops if an invariant is broken or the disk fails: `run` raises, and clients get no more answers.
 """
 
 import asyncio
-import secrets
-import time
 from collections import deque
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from itertools import islice
 from random import Random
 
-import msgspec
+from msgspec.structs import replace
 from prometheus_client import Histogram
 
-from raftimpl.codec import ENCODER, decoder
+from raftimpl.codec import ENCODER
 from raftimpl.core import types as core
-from raftimpl.core.checks import number_faults, require_invariants
+from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
+from raftimpl.running.admission import LEADERLESS_ELECTION_TIMEOUTS
 from raftimpl.running.interfaces import Disk, DiskError, RemovedError, Transport
 from raftimpl.running.lessor import Lessor
 from raftimpl.running.limits import Limits, Timing
+from raftimpl.running.membership import Proposal, is_current, outruns_joiner, roster_of
+from raftimpl.running.message_checks import bytes_in, is_useful
 from raftimpl.running.pending_requests import PendingReads, PendingWrites
 from raftimpl.running.recorder import Recorder
-from raftimpl.running.snapshotter import Snapshotter, load_machine
+from raftimpl.running.snapshotter import Snapshotter, load_machine, machine_from_disk
 from raftimpl.running.timers import Timers
+from raftimpl.running.work_queue import WorkQueue
 from raftimpl.store import errors
+from raftimpl.store.contents import Steps
 from raftimpl.store.errors import RequestError
 from raftimpl.store.machine import Machine, decode_member_change
 from raftimpl.store.requests import LeaseExpire, Member, MemberChange, Response, Write
@@ -38,15 +43,11 @@ from raftimpl.store.requests import LeaseExpire, Member, MemberChange, Response,
 FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
 """The same as in etcd."""
 
-MAX_PENDING_READS = 100
-"""Pending ReadIndex requests of one server at the leader. A server repeats a request only if the response is late."""
-
 
 class Node:
     """One server of a cluster. `run` serves until `stop`; the other coroutines are for its clients.
 
-    `loop` is the running event loop; simulations pass one with a virtual clock. `members` are the known ones when the
-    data folder was created.
+    `members` are the known ones when the data folder was created.
     """
 
     require = staticmethod(require_invariants)
@@ -66,13 +67,15 @@ class Node:
         limits: Limits,
         random: Random | None = None,
         recorder: Recorder | None = None,
-        loop: asyncio.AbstractEventLoop | None = None,
         members: Iterable[Member] = (),
     ) -> None:
-        loop = loop or asyncio.get_running_loop()
+        loop = asyncio.get_running_loop()
         self.raft, self.disk, self.transport = raft, disk, transport
-        self.state = raft.start(server, disk.durable)
-        self.machine = machine_from_disk(disk)
+        # Raft may forget the commit index, but clients would then see old data until there is a leader.
+        started = raft.start(server, disk.durable)
+        self.state = replace(started, commit_index=max(started.commit_index, disk.commit_index or 0))
+        self.machine = machine_from_disk(disk, self.state.commit_index)
+        self.random = random or Random()
         self.lessor = Lessor(loop.time)
         self.leader_changes = self.failed_proposals = 0
         self.fsyncs = Histogram(
@@ -90,7 +93,7 @@ class Node:
         self._writes.on_restored(self.machine.sessions.get(server, (0, 0)))
         first_read_id = (server % 16 << 59) | (disk.incarnation << 35)  # unique among all runs of this server
         self._reads = PendingReads(loop, first_read_id, timing, limits)
-        self._timers = Timers(loop, timing, raft, self.state, random or Random(), self.enqueue, self.tick, self.fail)
+        self._timers = Timers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
         self.heard_from, self.disconnected = self._timers.heard_from, self._timers.disconnected
         self._snapshotter = Snapshotter(disk, limits, self.state.log.snapshot)
         self._transferring = False
@@ -98,9 +101,16 @@ class Node:
         self._loaded_machines: dict[bytes, Machine] = {}
         self._proposed_at = 0.0
         self._lease_tasks: set[asyncio.Task[None]] = set()
-        self._first_members = {member.number: member for member in members}
-        self._member_changes: dict[bytes, asyncio.Future[None]] = {}
-        self._committed_at_tick = 0
+        self._applying = WorkQueue(loop, timing, self.fail)
+        self._collecting = WorkQueue(loop, timing, self.fail)
+        self._first_members = tuple(members)
+        configuration = self.state.log.configuration_at(self.state.commit_index) or raft.first_configuration
+        self.roster = roster_of(server, self._first_members, configuration, self.machine, self.state.log)
+        self._member_changes: dict[bytes, asyncio.Future[bool]] = {}
+        self._leader_heard_at = self._sampled_at = loop.time()
+        self._sampled_state = self.state
+        self._outruns_joiner = False
+        self._waits_for_tick = False
 
     # For clients
 
@@ -145,40 +155,38 @@ class Node:
             raise errors.transfer_timed_out() from None
         finally:
             self._transferring = False
-            self._inbox.extend(self._postponed)
-            self._postponed.clear()
-            self._wakeup.set()
+            self._resume_writes()
 
-    def members(self, index: int | None = None) -> dict[int, Member]:
-        """Return the members by number, after the log entry at `index`; by default, after the last applied one."""
-        index = self.machine.applied_index if index is None else index
-        known = self._first_members | self.machine.members
-        for at in self.state.log.changes:
-            if self.machine.applied_index < at <= index:
-                with suppress(core.MalformedInputError):
-                    member = decode_member_change(self.state.log.entry_at(at).command or b"").member
-                    known[member.number] = member
-        configuration = self.state.log.configuration_at(index) or self.raft.first_configuration
-        if self.state.id not in configuration.members:
-            return known  # this server joins, and does not know the current members yet
-        return {number: known[number] for number in sorted(configuration.members) if number in known}
+    async def change_member(self, proposal: Proposal) -> bool:
+        """Propose a change that was decided on the current `roster`; return True when it is committed.
 
-    async def change_member(self, member: Member, to: core.Membership) -> None:
-        """Add, update or remove a member through the log; return when this server has applied it.
-
-        The request is repeated while another change is pending. Raises RequestError on timeout.
+        Return False if another change is committed first: this one then never takes effect. Raises RequestError if the
+        outcome is unknown. The caller limits the time.
         """
-        command = ENCODER.encode(MemberChange(member, self.machine.last_change, secrets.randbits(63)))
-        applied = self._member_changes[command] = self._loop.create_future()
+        member = proposal.member
+        command = ENCODER.encode(MemberChange(member, self.machine.last_change, self.random.getrandbits(63)))
+        outcome: asyncio.Future[bool] = self._loop.create_future()
+        self._member_changes[command] = outcome
         try:
-            async with asyncio.timeout(self.timing.request_timeout):
-                while not applied.done():
-                    self.enqueue(core.ClientRequest(command, core.Change(member.number, to)))
-                    await asyncio.wait([applied], timeout=self.timing.election_timeout)
-        except TimeoutError:
-            raise errors.timed_out() from None
+            while not (outcome.done() or self._stopping):
+                self.enqueue(core.ClientRequest(command, core.Change(member.number, proposal.to)))
+                await asyncio.wait([outcome], timeout=self.timing.election_timeout)
         finally:
             del self._member_changes[command]
+        if proposal.to is core.Membership.REMOVED and member.number in self.roster.configuration.removed:
+            return True  # a follower never gets the entry that removes it: see `on_removed`
+        if outcome.cancelled() or not outcome.done():
+            raise errors.stopped() if self._stopping else errors.timed_out()
+        return outcome.result()
+
+    async def measure_read(self) -> float | None:
+        """Return the seconds that a linearizable read takes now; None if it fails."""
+        began = self._loop.time()
+        try:
+            await self.confirm_read()
+        except RequestError:
+            return None
+        return self._loop.time() - began
 
     async def wait_for_change(self) -> None:
         """Wait until an entry is applied or the leader changes."""
@@ -198,7 +206,16 @@ class Node:
     @property
     def has_capacity(self) -> bool:
         """Whether to receive more messages now. Otherwise they wait in the connections."""
-        return len(self._inbox) < self.limits.inputs and self._inbox_bytes < self.limits.input_bytes
+        return (
+            len(self._inbox) < self.limits.inputs
+            and self._inbox_bytes < self.limits.input_bytes
+            and len(self._applying) < self.limits.unapplied_rounds
+        )
+
+    @property
+    def is_leaderless(self) -> bool:
+        """Whether this server has heard no leader for longer than an election takes."""
+        return self._loop.time() - self._leader_heard_at > LEADERLESS_ELECTION_TIMEOUTS * self.timing.election_timeout
 
     def receive(self, sender: int, message: core.Message, clock: int = 0, machine: Machine | None = None) -> None:
         """Receive a message; `clock` is its sender's logical clock when it was sent.
@@ -219,14 +236,24 @@ class Node:
     def distrusted(self, by: Mapping[int, str]) -> None:
         """Stop if the servers that still accept this one are not a quorum.
 
-        `by` maps the servers that do not to their reasons: its disk has lost state, or it was removed. If only a
-        minority refuses it, their disks may be the ones that lost state.
+        `by` maps the servers that do not to their reasons: its disk has lost state. If only a minority refuses it,
+        their disks may be the ones that lost state, unless its own log is empty.
         """
-        if not self.raft.is_quorum(self.state, self.raft.configuration(self.state).voters - by.keys()):
-            self.fail(DiskError(f"no quorum accepts this server: {next(iter(by.values()))}"))
+        reason = next(iter(by.values()))
+        if not self.state.log.last_index:
+            self.fail(DiskError(f"the data folder of this server is empty: {reason}"))
+        elif not self.raft.is_quorum(self.state, self.raft.configuration(self.state).voters - by.keys()):
+            self.fail(DiskError(f"no quorum accepts this server: {reason}"))
+
+    def on_removed(self) -> None:
+        """Stop, because another server has applied the removal of this one. Leaders send no entries to such servers."""
+        known = self.roster.configuration
+        me = {self.state.id}
+        self._applying.stop()
+        self._update_roster(core.Configuration(known.voters - me, known.learners - me, known.removed | me))
 
     def fail(self, error: Exception) -> None:
-        self._failure = error
+        self._failure = self._failure or error
         self.stop()
 
     def stop(self) -> None:
@@ -235,7 +262,7 @@ class Node:
         self._wakeup.set()
 
     async def run(self) -> None:
-        """Serve until `stop`. Raises DiskError or InvariantViolationError if the server must stop.
+        """Serve until `stop`. Raises RemovedError, DiskError or InvariantViolationError if the server must stop.
 
         Any other exception, also in a timer callback, stops it too: a server that works only in part is worse than
         none.
@@ -243,7 +270,7 @@ class Node:
         if self._recorder:
             self._clock = self._recorder.started(self.state, self.disk.records)
         self.transport.start(self)
-        self.transport.set_members(self.members(self.state.log.last_index))
+        self._update_roster(self.roster.configuration)
         self._timers.start()
         try:
             while not self._stopping:
@@ -255,6 +282,9 @@ class Node:
                 raise self._failure
         finally:
             self._timers.stop()
+            self._applying.stop()
+            self._collecting.stop()
+            self._abandon_member_changes()
             await self._snapshotter.finish()
             for waiting in (self._writes, self._reads):
                 waiting.refuse_all(errors.stopped())
@@ -263,18 +293,9 @@ class Node:
     async def _process_inputs(self) -> None:
         """Process one round of inputs; make the records durable; then execute the other outputs."""
         before, records = self.state, self.disk.records
-        for _ in range(min(len(self._inbox), self.limits.inputs)):
-            input, clock = self._inbox.popleft()
-            is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
-            if not (is_write and self._transferring):
-                self._step(input, clock)
-            elif len(self._postponed) < self.limits.inputs:  # beyond it, drop: senders retry
-                self._postponed.append((input, clock))
-        if self._inbox:
-            self._wakeup.set()
-        else:
-            self._inbox_bytes = 0
+        self._step_inbox()
         self._propose_client_requests()
+        self._waits_for_tick = self._outruns_joiner
         if self._recorder:
             self._recorder.flush()
         if self.disk.records != records:
@@ -282,22 +303,38 @@ class Node:
             await self.disk.sync()
             self.fsyncs.observe(self._loop.time() - began)
         if (before.log.changes, before.log.snapshot) != (self.state.log.changes, self.state.log.snapshot):
-            self.transport.set_members(self.members(self.state.log.last_index))
+            self._update_roster(self.roster.configuration)
+        if self.state.commit_index != before.commit_index:
+            self.disk.record_commit(self.state.commit_index)  # before any client sees these entries
         self._execute_outputs()
         if (before.leader_id, before.current_term) != (self.state.leader_id, self.state.current_term):
             self.leader_changes += self.state.leader_id not in (None, before.leader_id)
             self._propose_again()
             self._reads.request_again()
             self._notify()
-        self._snapshotter.save_or_compact(self.state, self.machine, self.enqueue)
+        self._snapshotter.compact(self.state, self.machine, self.enqueue)
         if not self._inbox:
             self._loaded_machines.clear()
+
+    def _step_inbox(self) -> None:
+        for _ in range(min(len(self._inbox), self.limits.inputs)):
+            input, clock = self._inbox.popleft()
+            is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
+            if not (is_write and self._holds_writes):
+                self._step(input, clock)
+            elif len(self._postponed) < self.limits.inputs:  # beyond it, drop: senders retry
+                self._postponed.append((input, clock))
+        if self._inbox:
+            self._wakeup.set()
+        else:
+            self._inbox_bytes = 0
 
     def _step(self, input: core.Input, clock: int = 0) -> None:
         """Pass an input to the core. Refusing a message equals losing it, which Raft allows."""
         before = self.state
         try:
-            if isinstance(input, core.Receive) and not is_useful(before, input, clock, self._reads):
+            is_useless = isinstance(input, core.Receive) and not is_useful(before, input, clock, self._reads)
+            if is_useless or self._is_stale_change(input):
                 return
             step = self.raft.step(before, input)
             self.require(before, step)
@@ -325,11 +362,29 @@ class Node:
         if is_leader != (before.role is core.Role.LEADER):
             self.lessor.on_role_change(self.machine.store, is_leader)
 
+    def _is_stale_change(self, input: core.Input) -> bool:
+        request = input.message if isinstance(input, core.Receive) else input
+        if isinstance(request, core.ClientRequest | core.ForwardedRequest) and request.change:
+            change = decode_member_change(request.command or b"")
+            return self.state.role is core.Role.LEADER and not is_current(change, self.machine, self.state.log)
+        return False
+
+    @property
+    def _holds_writes(self) -> bool:
+        """Whether new entries wait, so that another server can catch up. Batches grow meanwhile."""
+        return self._transferring or self._waits_for_tick
+
+    def _resume_writes(self) -> None:
+        self._waits_for_tick = False
+        self._inbox.extend(self._postponed)
+        self._postponed.clear()
+        self._wakeup.set()
+
     def _propose_client_requests(self) -> None:
         """Propose the next batch of writes and send the next ReadIndex request, if the leader is known."""
         if self.state.leader_id is None or self._transferring:
             return
-        command = self._writes.next_batch()
+        command = None if self._holds_writes else self._writes.next_batch()
         if command is not None:
             self._propose(command)
         request_id = self._reads.next_read_index_request()
@@ -344,54 +399,83 @@ class Node:
 
     def _execute_outputs(self) -> None:
         outputs, self._outputs = self._outputs, []
-        applied = self.machine.applied_index
+        jobs: list[Steps[None]] = []
         for output in outputs:
             match output:
                 case core.Send(to, message):
                     self.transport.send(to, message, self._clock)
-                case core.Apply():
-                    self._apply(output)
-                case core.ReadReady(request_id):
-                    self._reads.on_confirmed(request_id)
-                    self._wakeup.set()  # to send the next ReadIndex request
                 case core.ResetElectionTimer():
                     self._timers.reset_election()
-                case core.Restore():
-                    self._restore(output)
                 case core.RefuseNoLeader():
                     self._reads.request_again()
+                case core.Apply():
+                    jobs.append(self._apply(output))
+                case core.Restore(snapshot):
+                    name = snapshot.content  # loaded now, because a later snapshot may replace its file
+                    machine = self._loaded_machines.pop(name, None) or load_machine(name, self.disk.read_snapshot(name))
+                    jobs.append(self._restore(snapshot, machine))
+                case core.ReadReady(request_id):
+                    jobs.append(self._answer_reads(request_id))
+        if jobs:
+            self._applying.run(self._advance_machine(jobs))
+
+    def _advance_machine(self, jobs: list[Steps[None]]) -> Steps[None]:
+        applied = self.machine.applied_index
+        for job in jobs:
+            yield from job
+        self._wakeup.set()  # to propose the next batch, and send the next ReadIndex request
         if self.machine.applied_index != applied:
-            self._wakeup.set()  # to propose the next batch
             self._notify()
+        if self.machine.store.has_garbage:
+            self._collecting.run(self.machine.store.collect_garbage())
 
-    def _restore(self, output: core.Restore) -> None:
-        name = output.snapshot.content
-        loaded = self._loaded_machines.pop(name, None)
-        self.machine = loaded or load_machine(name, self.disk.read_snapshot(name))
-        self._snapshotter.on_restored(output.snapshot)
-        self._writes.on_restored(self.machine.sessions.get(self.state.id, (0, 0)))
+    def _answer_reads(self, request_id: int) -> Steps[None]:
+        self._reads.on_confirmed(request_id)
+        yield
 
-    def _apply(self, output: core.Apply) -> None:
+    def _restore(self, snapshot: core.Snapshot, machine: Machine) -> Steps[None]:
+        if machine.last_change != self.machine.last_change:
+            self._abandon_member_changes()  # the snapshot does not tell whose changes it contains
+        self.machine = machine
+        self.lessor.on_role_change(machine.store, self.state.role is core.Role.LEADER)
+        self._snapshotter.on_restored(snapshot)
+        self._writes.on_restored(machine.sessions.get(self.state.id, (0, 0)))
+        self._update_roster(snapshot.configuration or self.raft.first_configuration)
+        yield
+
+    def _apply(self, output: core.Apply) -> Steps[None]:
         """Apply a committed entry, and answer the clients of this server whose writes it contains."""
-        command, configuration = output.entry.command, output.entry.configuration
-        proposed = self._writes.command
-        applied = self.machine.apply(output.index, command, command == proposed, configuration)
+        command = output.entry.command
+        configuration = output.entry.configuration
+        is_own = command == self._writes.command
+        yield
+        applied = yield from self.machine.apply_in_steps(output.index, command, is_own, configuration)
         if configuration is not None:
-            self._on_members_changed(command or b"", configuration)
-        self._snapshotter.on_applied(output.entry)
+            self._on_members_changed(command, configuration)
+        self._snapshotter.on_applied(output.entry, self.machine)
         if applied is None:
             return
         if self.state.role is core.Role.LEADER:
             for answer in applied.answers:
                 self.lessor.on_applied(answer)
+        proposed = self._writes.command
         self._writes.on_applied(applied)
         if self._writes.command not in (None, proposed):
             self._propose_again()  # under its new number, because another server has used this one's name
 
-    def _on_members_changed(self, command: bytes, configuration: core.Configuration) -> None:
-        changed = self._member_changes.get(command)
-        if changed and not changed.done():
-            changed.set_result(None)
+    def _on_members_changed(self, command: bytes | None, configuration: core.Configuration) -> None:
+        for proposed, outcome in self._member_changes.items():
+            if not outcome.done():
+                outcome.set_result(proposed == command)
+        self._update_roster(configuration)
+
+    def _abandon_member_changes(self) -> None:
+        for outcome in self._member_changes.values():
+            outcome.cancel()
+
+    def _update_roster(self, configuration: core.Configuration) -> None:
+        self.roster = roster_of(self.state.id, self._first_members, configuration, self.machine, self.state.log)
+        self.transport.set_roster(self.roster)
         if self.state.id in configuration.removed:
             advice = "To let it join again, delete its data folder and add it as a new member"
             self.fail(RemovedError(f"this server was removed from the cluster. {advice}"))
@@ -406,6 +490,9 @@ class Node:
         """Handle timeouts and expired leases; called about once a heartbeat interval."""
         self._writes.expire()
         self._reads.expire()
+        self.disk.sync_commit()
+        if self._timers.hears_leader:
+            self._leader_heard_at = self._loop.time()
         is_late = self._loop.time() - self._proposed_at > self.timing.election_timeout
         if is_late and self.state.role is not core.Role.LEADER:
             self._propose_again()
@@ -414,20 +501,11 @@ class Node:
                 task = self._loop.create_task(self._expire(request))
                 self._lease_tasks.add(task)
                 task.add_done_callback(self._lease_tasks.discard)
-            self._promote_learners()
-        self._wakeup.set()
-
-    def _promote_learners(self) -> None:
-        """Make new members voters when they have the entries that were committed a tick ago (thesis 4.2.1).
-
-        So a member that has not started yet, or is slow, does not count for quorums.
-        """
-        caught_up, self._committed_at_tick = self._committed_at_tick, self.state.commit_index
-        members = self.members()
-        for number in self.raft.configuration(self.state).learners & members.keys():
-            if not members[number].is_learner and self.state.match_index[number] >= caught_up > 0:
-                change = MemberChange(members[number], self.machine.last_change, 0)
-                self.enqueue(core.ClientRequest(ENCODER.encode(change), core.Change(number, core.Membership.VOTER)))
+        if self._loop.time() - self._sampled_at >= self.timing.election_timeout:
+            self._outruns_joiner = outruns_joiner(self.roster, self._sampled_state, self.state)
+            self._sampled_state = self.state
+            self._sampled_at = self._loop.time()
+        self._resume_writes()
 
     def _propose_again(self) -> None:
         """Propose the pending batch again, because it may have been lost. It is applied only once."""
@@ -440,94 +518,3 @@ class Node:
         with suppress(RequestError):
             await self.write(request)
         self.lessor.retry_if_alive(request)
-
-
-def machine_from_disk(disk: Disk) -> Machine:
-    """Return the state machine of the snapshot on disk; an empty one without a snapshot. Raises DiskError."""
-    snapshot = disk.durable.log.snapshot
-    if not snapshot.last_included_index:
-        return Machine()
-    try:
-        return load_machine(snapshot.content, disk.read_snapshot(snapshot.content))
-    except core.MalformedInputError as error:
-        raise DiskError(f"this version cannot read the snapshot at the beginning of the log: {error}") from error
-
-
-# Checks of messages. The core refuses malformed ones; these refuse messages that no correct server sends now.
-
-
-class BatchHeader(msgspec.Struct, frozen=True, array_like=True, tag="Batch"):
-    """The beginning of a `raftimpl.store.machine.Batch`."""
-
-    origin: int
-    incarnation: int
-    sequence: int
-
-
-decode_header = decoder(BatchHeader, "invalid forwarded request")
-
-
-MAX_NUMBER_IN_1970, MAX_NUMBER_PER_SECOND = 2**50, 1_000_000
-
-MAX_NUMBER_AHEAD = 1_000
-"""A number may exceed this server's own by this much, even if the clock is wrong."""
-
-
-def max_number(state: core.ServerState, seconds_since_1970: float) -> int:
-    """Return the greatest term or index that a correct server can have reached by now.
-
-    Each election uses one term, each entry one index, so the limit grows faster than any cluster needs. A faulty server
-    can neither exhaust the 64 bits, nor raise the numbers so far that servers which were offline refuse them. A limit
-    relative to this server's term would allow both. Clocks matter only after a server has sent a false number.
-    """
-    by_now = MAX_NUMBER_IN_1970 + int(max(0.0, seconds_since_1970) * MAX_NUMBER_PER_SECOND)
-    return max(by_now, state.current_term + MAX_NUMBER_AHEAD, state.log.last_index + MAX_NUMBER_AHEAD)
-
-
-def require_plausible(state: core.ServerState, input: core.Receive, clock: int) -> None:
-    """Raise MalformedInputError if no correct server can have sent the message; `clock` is its sender's."""
-    message, greatest = input.message, max_number(state, time.time())
-    for fault in number_faults(message, greatest):
-        raise core.MalformedInputError(f"{type(message).__name__}: {fault}")
-    if not 0 <= clock <= greatest:
-        raise core.MalformedInputError(f"the logical clock {clock} is not from 0 to {greatest}")
-    if isinstance(message, core.ForwardedRequest) and message.change is None:
-        origin = decode_header(message.command or b"").origin
-        if origin != input.sender:
-            raise core.MalformedInputError(f"a forwarded request in the name of server {origin}")
-    elif isinstance(message, core.ForwardedRequest) and message.change:
-        member = decode_member_change(message.command or b"").member.number
-        if member != message.change.server:
-            raise core.MalformedInputError(f"a change of server {message.change.server} with the data of {member}")
-    if isinstance(message, core.AppendEntriesResponse):
-        is_counted = state.role is core.Role.LEADER and message.term == state.current_term
-        if is_counted and message.read_round > state.read_round:
-            raise core.MalformedInputError(
-                f"a response to round {message.read_round}; the latest is {state.read_round}"
-            )
-
-
-def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: PendingReads) -> bool:
-    """Return whether a message must be processed; `reads` are this server's own. Raises like `require_plausible`.
-
-    Messages about reads may be superfluous: a server could fill another one's memory by repeating them.
-    """
-    require_plausible(state, input, clock)
-    match input.message:
-        case core.ReadIndexRequest():
-            return sum(read.origin == input.sender for read in state.pending_reads) < MAX_PENDING_READS
-        case core.ReadIndexResponse(request_id=request_id):
-            is_known = any(read.request_id == request_id for read in state.confirmed_reads)
-            return reads.has_sent(request_id) and not is_known
-        case _:
-            return True
-
-
-def bytes_in(message: core.Message) -> int:
-    match message:
-        case core.AppendEntries(entries=entries):
-            return sum(len(entry.command or b"") for entry in entries)
-        case core.ForwardedRequest(command=command):
-            return len(command or b"")
-        case _:
-            return 0

@@ -13,8 +13,14 @@ from raftimpl.codec import decoder
 from raftimpl.core.types import MalformedInputError, Message, RaftError
 from raftimpl.running.folder import Members
 from raftimpl.running.interfaces import DiskError
+from raftimpl.store.requests import Member
 
 VERSION = 1
+"""Servers of different versions refuse each other.
+
+Handshakes and their answers may get new fields within a version: receivers ignore them. Messages of Raft must not:
+receivers refuse them. tests/running/test_upgrade.py has the fields of this version.
+"""
 
 HANDSHAKE_TIMEOUT_S = 5.0
 """For connecting and the handshake, and for the acknowledgement of a piece of a snapshot."""
@@ -36,12 +42,18 @@ PIECE_BYTES = 64 << 10
 class Handshake(msgspec.Struct, frozen=True, rename={"epochs": "marks", "token_to_confirm": "asks_about"}):
     """The first frame of a connection: its sender, receiver and purpose.
 
-    The purpose is to send the snapshot named `snapshot`, to ask for the remaining time of `lease`, to ask whether `to`
-    is opening the connection with the token `token_to_confirm`, or, without these fields, to send messages. A server
-    that joins the cluster knows no numbers yet; `joins_at` has its peer URLs.
+    The purpose is to send messages, unless one of these fields is set:
 
-    `epochs` are those of the sender's folder (see `raftimpl.running.folder`), `client_urls` are its URLs for clients,
-    `token` is a random number that identifies this connection.
+    - `snapshot`: to send the snapshot with this name
+    - `lease`: to ask for the remaining seconds of this lease
+    - `measures_read`: to ask how many seconds a linearizable read takes
+    - `token_to_confirm`: to ask whether `to` is opening the connection with this token
+    - `joins_at`: to ask for the identity of the new member with these peer URLs
+    - `founder`: to ask whether this member, which has no data folder, has run before
+
+    `epochs` and `generation` are those of the sender's folder (see `raftimpl.running.folder`), `client_urls` are its
+    URLs for clients, `token` is a random number that identifies this connection. `member` describes the sender to a
+    receiver that does not know it.
     """
 
     version: int
@@ -55,18 +67,39 @@ class Handshake(msgspec.Struct, frozen=True, rename={"epochs": "marks", "token_t
     token: int = 0
     token_to_confirm: int | None = None
     joins_at: tuple[str, ...] | None = None
+    founder: Member | None = None
+    measures_read: bool = False
+    member: Member | None = None
+    generation: int = 0
+
+    @property
+    def is_first_start(self) -> bool:
+        """Whether the sender has no data folder yet, and only asks whether it may create one."""
+        return self.joins_at is not None or self.founder is not None
+
+
+class VersionedHandshake(msgspec.Struct, frozen=True):
+    """The fields that identify the sender of a handshake of any version.
+
+    Servers without `token` are older than version 1 as it is now, but also call themselves 1.
+    """
+
+    version: int
+    sender: int = -1
+    token: int | None = None
 
 
 class HandshakeAnswer(msgspec.Struct, frozen=True):
     """The answer to a handshake: the reason of a refusal, "" if the connection is accepted.
 
-    `is_distrusted` means that the reason is the data folder of the connecting server. A server that joins the cluster
-    gets the members with its own number.
+    `is_distrusted` means that the reason is the data folder or the identity of the connecting server, `is_removed` that
+    its removal is committed. A server that joins the cluster gets the members with its own number.
     """
 
     refusal: str = ""
     is_distrusted: bool = False
     admission: Members | None = None
+    is_removed: bool = False
 
 
 class ClockedMessage(msgspec.Struct, frozen=True, array_like=True):
@@ -81,7 +114,11 @@ class PeerError(RaftError):
 
 
 class DistrustedError(PeerError):
-    """A server's data folder is not the last known one."""
+    """A server's data folder is not the last known one, or it is no member. Trying again will not help."""
+
+
+class RemovedPeerError(DistrustedError):
+    """The removal of a server is committed."""
 
 
 class FrameError(RaftError, EOFError):
@@ -91,37 +128,32 @@ class FrameError(RaftError, EOFError):
 NO_CONNECTION = (OSError, EOFError, TimeoutError, PeerError, DiskError, MalformedInputError)
 """Errors when another server cannot be reached, or its answer is invalid."""
 
+decode_version = decoder(VersionedHandshake, "not a handshake")
 decode_handshake = decoder(Handshake, "not a handshake")
 decode_answer = decoder(HandshakeAnswer, "not an answer")
 decode_seconds: Callable[[bytes | bytearray], float | None] = decoder(float | None, "not a time")  # type: ignore[arg-type]
 decode_message = decoder(ClockedMessage, "not a message")
 
 
-def read_handshake(encoded: bytes | bytearray, cluster_id: int, server: int, names: Mapping[int, str]) -> Handshake:
-    """Return a handshake for this server of this cluster; `names` are those of all servers.
-
-    Raises PeerError, with the reason, for any other handshake.
-    """
+def read_handshake(encoded: bytes | bytearray, names: Mapping[int, str]) -> Handshake:
+    """Return a handshake of this version; `names` are those of the servers. Raises PeerError for anything else."""
     try:
-        found = decode_handshake(encoded)
+        found = decode_version(encoded)
+        version = 0 if found.version == 1 and found.token is None else found.version
+        if version != VERSION:
+            raise PeerError(
+                f"{names.get(found.sender, 'a server')} has the incompatible version {version} of the peer protocol:"
+                f" expected {VERSION}; run the same version of raftproof on all servers"
+            )
+        return decode_handshake(encoded)
     except MalformedInputError:
         raise PeerError("this is the peer port of a raftproof server; clients have another one") from None
-    if found.version != VERSION:
-        raise PeerError(f"unsupported version {found.version} of the peer protocol: expected {VERSION}")
-    if found.joins_at is not None:
-        return found
-    if found.cluster_id != cluster_id:
-        raise PeerError(
-            f"this server belongs to cluster {cluster_id:x}, not {found.cluster_id:x}: all servers need the same"
-            " --initial-cluster-token, and must be restored from the same backup or all be new"
-        )
-    if found.sender not in names and 0 <= found.sender < max(names):  # ids are never used again
-        raise DistrustedError(f"server {found.sender} was removed from the cluster")
-    if found.to != server or found.sender == server or found.sender not in names:
-        numbers = found.sender, found.to
-        sender, to = (names.get(each, f"server {each}") for each in numbers)
-        raise PeerError(f"this is {names[server]}, but {sender} wanted to connect to {to}")
-    return found
+
+
+def refusal_of(error: PeerError) -> HandshakeAnswer:
+    return HandshakeAnswer(
+        str(error), isinstance(error, DistrustedError), is_removed=isinstance(error, RemovedPeerError)
+    )
 
 
 def write_frame(writer: asyncio.StreamWriter, payload: bytes) -> None:

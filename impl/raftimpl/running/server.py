@@ -6,34 +6,31 @@ import resource
 import signal
 import sys
 import traceback
-from collections.abc import Iterator
-from contextlib import AsyncExitStack, contextmanager
+from collections.abc import AsyncIterator, Callable, Iterator
+from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmanager
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec import DecodeError
-from msgspec.structs import replace
 
 from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
 from raftimpl.etcd.api import ApiServer
-from raftimpl.running import tls
+from raftimpl.etcd.listener import Listener
+from raftimpl.running import bootstrap, tls
 from raftimpl.running.backend import NodeBackend
 from raftimpl.running.compactor import compact_regularly
-from raftimpl.running.configuration import ConfigurationError, ServerConfiguration, Url
-from raftimpl.running.dialer import Dialer, join
-from raftimpl.running.folder import Folder
-from raftimpl.running.interfaces import DiskError
+from raftimpl.running.configuration import ConfigurationError, ServerConfiguration, Url, members_of
+from raftimpl.running.dialer import Dialer
+from raftimpl.running.files import SYSTEM_CALLS, SystemCalls
+from raftimpl.running.folder import Folder, is_new_folder
+from raftimpl.running.interfaces import DiskError, RemovedError
 from raftimpl.running.logs import configure, logger
 from raftimpl.running.node import Node
-from raftimpl.running.peer_protocol import PeerError
 from raftimpl.running.recorder import Recorder, open_recorder
 from raftimpl.running.transport import TcpTransport
 from raftimpl.store.errors import RequestError
-
-MAX_APPEND_ENTRIES = 32
-"""Entries in one AppendEntries message; each may be a batch of 1 MiB."""
 
 SHUTDOWN_TIMEOUT_S = 2.0
 """Time that running requests of clients have to complete when the server stops."""
@@ -54,14 +51,36 @@ GARBAGE_THRESHOLDS = (50_000, 20, 100)
 EXIT_UNUSABLE, EXIT_CONTRADICTION = 2, 70
 
 
-def run(configuration: ServerConfiguration) -> int:
+class Build(NamedTuple):
+    """The classes of a server. Mutants replace one of them; simulations replace the listener."""
+
+    raft: type[Raft] = Raft
+    node: type[Node] = Node
+    folder: type[Folder] = Folder
+    transport: type[TcpTransport] = TcpTransport
+    backend: type[NodeBackend] = NodeBackend
+    listener: type[Listener] = Listener
+
+
+class Server(NamedTuple):
+    """A started server, without its addresses for clients. The task `running` ends if it must stop."""
+
+    configuration: ServerConfiguration
+    node: Node
+    backend: NodeBackend
+    running: asyncio.Task[None]
+
+
+def run(configuration: ServerConfiguration, build: Build | None = None) -> int:
     """Run a server until SIGTERM or SIGINT, and log errors. Return the exit code.
 
     It is EXIT_UNUSABLE for unusable options, disks or addresses, and EXIT_CONTRADICTION for a broken invariant.
     """
     configure(configuration.options.log_level, server=configuration.me.name)
     try:
-        asyncio.run(serve(configuration))
+        asyncio.run(serve(configuration, build or Build()))
+    except RemovedError as error:  # as in etcd, this is no failure: a supervisor should not start it again
+        logger.warning(str(error))
     except (RaftError, OSError) as error:
         logger.error(str(error), kind=type(error).__name__)
         is_unusable = isinstance(error, ConfigurationError | DiskError | OSError)
@@ -69,7 +88,7 @@ def run(configuration: ServerConfiguration) -> int:
     return 0
 
 
-async def serve(configuration: ServerConfiguration) -> None:
+async def serve(configuration: ServerConfiguration, build: Build) -> None:
     """Run a server until SIGTERM or SIGINT.
 
     Raises RaftError if it cannot start or must stop: ConfigurationError, DiskError, InvariantViolationError.
@@ -82,44 +101,81 @@ async def serve(configuration: ServerConfiguration) -> None:
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     raise_descriptor_limit()
     stop_requested = stop_on_signals()
+    async with started(configuration, build) as server, AsyncExitStack() as stack:
+        stack.callback(asyncio.create_task(log_status(server.node)).cancel)
+        ends = [server.running, asyncio.create_task(stop_requested.wait())]
+        recovered = asyncio.create_task(recover_commit_index(server.node))
+        await asyncio.wait([*ends, recovered], return_when=asyncio.FIRST_COMPLETED)
+        if recovered.done():
+            client_addresses = [(url.host, url.port) for url in configuration.listen_clients]
+            api = ApiServer(server.backend, client_addresses, configuration.client_tls, configuration.api)
+            with listen_errors("listen-client-urls", configuration.listen_clients):
+                await api.start()
+            stack.push_async_callback(api.stop, SHUTDOWN_TIMEOUT_S)
+            await listen_for_metrics(api, configuration)
+            log_start(server.configuration, server.node)
+        await asyncio.wait(ends, return_when=asyncio.FIRST_COMPLETED)
+        if not server.running.done():
+            await transfer_leadership(server.node)
+    logger.info("stopped")
+
+
+@asynccontextmanager
+async def started(
+    configuration: ServerConfiguration,
+    build: Build,
+    system: SystemCalls = SYSTEM_CALLS,
+    open_trace: Callable[[ServerConfiguration], Recorder | None] | None = None,
+) -> AsyncIterator[Server]:
+    """Run a member of a cluster within a context. Real and simulated servers both start and stop here.
+
+    Raises RaftError if it cannot start; and at the end, if an error has stopped it.
+    """
+    members = configuration.members
+    if is_new := is_new_folder(configuration.data_dir, system):
+        members = await bootstrap.first_identity(configuration)
+    elif configuration.options.force_new_cluster:
+        with closing(build.folder.create_or_open(configuration.data_dir, members, system)) as folder:
+            members = await bootstrap.force_new_cluster(folder, members)
+    configuration = configuration._replace(members=members)
     async with AsyncExitStack() as stack:
-        if configuration.joins:
-            configuration = await admitted(configuration)
-        members = configuration.members
-        folder = Folder.create_or_open(configuration.data_dir, members)
-        stack.callback(folder.close)
-        if folder.incarnation == 1 and not folder.durable.log.last_index:  # otherwise, it was restored
+        folder = stack.enter_context(closing(build.folder.create_or_open(configuration.data_dir, members, system)))
+        if is_new:
             logger.info("created the data folder", folder=str(configuration.data_dir))
         if folder.repaired:
             logger.warning("truncated an incomplete write at the end of the log", repaired=folder.repaired)
-        transport = transport_for(configuration, folder)
+        files = configuration.peer_tls
+        client_urls = tuple(map(str, configuration.client_urls))
+        dialer = Dialer(members, folder.publish_epochs, client_urls, tls.client_context(files), system.random)
+        transport = build.transport(dialer, folder, files.context() if files else None, build.listener)
         stack.push_async_callback(transport.close)
         with listen_errors("listen-peer-urls", configuration.listen_peers):
             await transport.listen([(url.host, url.port) for url in configuration.listen_peers])
-        recorder = recorder_for(configuration)
+        recorder = (open_trace or recorder_for)(configuration)
         if recorder:
             stack.callback(recorder.close)
-        node = node_for(configuration, folder, transport, recorder)
+        timing = configuration.timing
+        limits = configuration.limits
+        raft = build.raft(members.founders, limits.append_entries, pre_vote=configuration.options.pre_vote)
+        node = build.node(
+            raft, members.number, folder, transport, timing, limits, system.random, recorder, members.servers
+        )
         running = asyncio.create_task(node.run())
         stack.push_async_callback(asyncio.wait, [running])
         stack.callback(node.stop)
-        backend = NodeBackend(
-            configuration, node, transport.client_urls, transport.remaining_ttl, transport.is_connected
-        )
-        client_addresses = [(url.host, url.port) for url in configuration.listen_clients]
-        api = ApiServer(backend, client_addresses, configuration.client_tls, configuration.api)
-        with listen_errors("listen-client-urls", configuration.listen_clients):
-            await api.start()
-        stack.push_async_callback(api.stop, SHUTDOWN_TIMEOUT_S)
-        await listen_for_metrics(api, configuration)
-        for work in (log_status(node), backend.announce_name(), compact_regularly(node, configuration.retention)):
+        backend = build.backend(configuration, node, transport)
+        for work in (backend.complete_join(), compact_regularly(node, configuration.retention)):
             stack.callback(asyncio.create_task(work).cancel)
-        log_start(configuration, node)
-        await asyncio.wait([running, asyncio.create_task(stop_requested.wait())], return_when=asyncio.FIRST_COMPLETED)
-        if not running.done():
-            await transfer_leadership(node)
-    await running  # raises the error that has stopped it, if any
-    logger.info("stopped")
+        yield Server(configuration, node, backend, running)
+    await running
+
+
+async def recover_commit_index(node: Node) -> None:
+    """Wait for a leader if the data folder does not tell how much of the log this server had applied."""
+    if node.disk.commit_index is None and node.state.log.entries:
+        logger.info("the data folder has no commit index yet: clients are served as soon as there is a leader")
+        while await node.measure_read() is None:
+            logger.warning("still waiting for a leader; if the majority is lost, restart with --force-new-cluster")
 
 
 async def listen_for_metrics(api: ApiServer, configuration: ServerConfiguration) -> None:
@@ -129,6 +185,8 @@ async def listen_for_metrics(api: ApiServer, configuration: ServerConfiguration)
 
 
 def log_start(configuration: ServerConfiguration, node: Node) -> None:
+    if len(node.roster.members) == 1 < len(members_of(configuration.options).servers):
+        logger.warning("this server is the only member: its data folder has priority over --initial-cluster")
     logger.info(
         "serving",
         clients=[str(url) for url in configuration.listen_clients],
@@ -163,27 +221,6 @@ def log_unhandled_error(_: asyncio.AbstractEventLoop, context: dict[str, Any]) -
     logger.error(str(context.get("message")), error=repr(error), trace="".join(traceback.format_exception(error)))
 
 
-async def admitted(configuration: ServerConfiguration) -> ServerConfiguration:
-    """Return the configuration with the members of the cluster that this server joins. Raises ConfigurationError."""
-    me, given = configuration.me, configuration.members.servers
-    urls = [url for server in given if server != me for url in server.peer_urls]
-    try:
-        admission = await join(urls, me.peer_urls, tls.client_context(configuration.peer_tls))
-    except PeerError as error:
-        raise ConfigurationError(str(error)) from error
-    servers = tuple(
-        replace(member, name=me.name) if member.number == admission.number else member for member in admission.servers
-    )
-    return configuration._replace(members=replace(admission, servers=servers))
-
-
-def transport_for(configuration: ServerConfiguration, folder: Folder) -> TcpTransport:
-    members, files = configuration.members, configuration.peer_tls
-    client_urls = tuple(map(str, configuration.client_urls))
-    dialer = Dialer(members.cluster_id, members.number, folder.publish_epochs, client_urls, tls.client_context(files))
-    return TcpTransport(dialer, folder, files.context() if files else None)
-
-
 def recorder_for(configuration: ServerConfiguration) -> Recorder | None:
     path = configuration.options.trace
     if not path:
@@ -198,23 +235,6 @@ def recorder_for(configuration: ServerConfiguration) -> Recorder | None:
         raise ConfigurationError(f"cannot write --trace {path}: {error.strerror}") from error
     except DecodeError as error:
         raise ConfigurationError(f"invalid --trace {path}: expected a trace or a new file: {error}") from error
-
-
-def node_for(
-    configuration: ServerConfiguration, folder: Folder, transport: TcpTransport, recorder: Recorder | None
-) -> Node:
-    members = configuration.members
-    raft = Raft(members.founders, MAX_APPEND_ENTRIES, pre_vote=configuration.options.pre_vote)
-    return Node(
-        raft,
-        members.me.number,
-        folder,
-        transport,
-        configuration.timing,
-        configuration.limits,
-        recorder=recorder,
-        members=members.servers,
-    )
 
 
 def stop_on_signals() -> asyncio.Event:
@@ -251,7 +271,7 @@ async def log_status(node: Node) -> None:
     while True:
         state = node.state
         if (state.role, state.leader_id, state.current_term) != logged or loop.time() >= due:
-            leader = node.members().get(-1 if state.leader_id is None else state.leader_id)
+            leader = node.roster.members.get(-1 if state.leader_id is None else state.leader_id)
             logged, due = (state.role, state.leader_id, state.current_term), loop.time() + STATUS_INTERVAL_S
             logger.info(
                 "status",

@@ -25,6 +25,9 @@ NAME = re.compile(rb"[0-3][0-9a-f]{15}-[0-9a-f]{64}")
 MAX_SNAPSHOT_BYTES = 8 << 30
 """The limit for a snapshot from another server: the largest store that etcd recommends."""
 
+SYNC_BYTES = 8 << 20
+"""A snapshot is fsynced in parts of this size: the fsyncs of the log may have to wait for all of its unwritten data."""
+
 DAMAGED_SNAPSHOT_ADVICE = (
     "Restore an undamaged copy; other servers with this snapshot have the same file. Do not start the server with an"
     " empty or older data folder"
@@ -49,6 +52,8 @@ class Snapshots:
     def __init__(self, files: Files, folder: Path) -> None:
         self.files, self.folder = files, folder
         self._writer_numbers = itertools.count(1)
+        self._removing = threading.Lock()
+        self._being_read: list[bytes] = []
         self.names = {name for name in map(str.encode, files.names(folder)) if NAME.fullmatch(name)}
 
     def path(self, name: bytes) -> Path:
@@ -87,6 +92,13 @@ class Snapshots:
 
     def _verified(self, name: bytes) -> Generator[bytes, None, None]:
         """Yield b"" when the snapshot is verified, then its content."""
+        self._being_read.append(name)
+        try:
+            yield from self._verify_and_read(name)
+        finally:
+            self._being_read.remove(name)
+
+    def _verify_and_read(self, name: bytes) -> Iterator[bytes]:
         if name not in self.names:
             raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.folder}")
         with self.files.open(self.path(name), os.O_RDONLY, "read") as file:
@@ -101,20 +113,23 @@ class Snapshots:
             yield from file.chunks()
 
     def remove_before(self, name: bytes) -> None:
-        self._remove([other for other in self.names.copy() if other[:16] < name[:16]])
+        with self._removing:
+            older = sorted(other for other in self.names.copy() if other[:16] < name[:16])
+            self.names.difference_update(older)
+            for other in older:
+                with self.files.open(self.path(other)) as file:
+                    self.files.remove(file.path)
+                    self.files.sync_folder(self.folder)
+                    if other not in self._being_read:
+                        file.shrink_gradually()
 
     def keep_only(self, name: bytes) -> None:
         """Remove all other snapshots and all temporary files. To be called before any `new_writer`."""
-        self._remove([other for other in self.names if other != name])
+        for other in sorted(self.names - {name}):
+            self.names.discard(other)
+            self.files.remove(self.path(other))
         self.files.remove_temporary(self.folder)
         self.files.sync_folder(self.folder)
-
-    def _remove(self, names: list[bytes]) -> None:
-        for name in sorted(names):
-            self.names.discard(name)
-            self.files.remove(self.path(name))
-        if names:
-            self.files.sync_folder(self.folder)
 
 
 class SnapshotWriter:
@@ -132,6 +147,8 @@ class SnapshotWriter:
             self._file.write(chunk, self.size)
             self._sum.update(chunk)
             self.size += len(chunk)
+            if self.size % SYNC_BYTES < len(chunk):
+                self._file.sync_data()
 
     def finish(self, index: int) -> bytes:
         """Make the snapshot of the state after the entry at `index` durable; return its name."""

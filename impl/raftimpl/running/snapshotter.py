@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable, Iterable
 
 from raftimpl.core.types import Compact, Entry, Input, MalformedInputError, ServerState, Snapshot
-from raftimpl.running.interfaces import Disk
+from raftimpl.running.interfaces import Disk, DiskError
 from raftimpl.running.limits import Limits
 from raftimpl.running.snapshots import snapshot_index
 from raftimpl.store.machine import Machine, from_snapshot
@@ -25,14 +25,23 @@ class Snapshotter:
         self._ready: Compact | None = None
         self._installed = latest
 
-    def on_applied(self, entry: Entry) -> None:
+    def on_applied(self, entry: Entry, machine: Machine) -> None:
+        """Start a snapshot if it is time. At other moments, the machine may be in the middle of an entry."""
         self._bytes += len(entry.command or b"")
+        limits = self._limits
+        # A snapshot copies the whole store. At fixed distances, filling a store would take quadratic time.
+        is_large = self._bytes >= max(limits.snapshot_bytes, machine.store.size // 4)
+        is_long = machine.applied_index - self._saved_index >= limits.snapshot_entries
+        if self._task is None and self._ready is None and (is_large or is_long):
+            self._task_index = machine.applied_index
+            self._bytes = 0
+            self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, machine.to_snapshot()))
 
     def on_restored(self, snapshot: Snapshot) -> None:
         self._saved_index, self._bytes, self._ready = snapshot.last_included_index, 0, None
 
-    def save_or_compact(self, state: ServerState, machine: Machine, enqueue: Callable[[Input], None]) -> None:
-        """Start a snapshot or compact the log, if it is time. Raises DiskError if the last snapshot failed."""
+    def compact(self, state: ServerState, machine: Machine, enqueue: Callable[[Input], None]) -> None:
+        """Compact the log, if it is time. Raises DiskError if the last snapshot failed."""
         if state.log.snapshot != self._installed:
             self._installed = state.log.snapshot
             self._disk.discard_before(self._installed.content)
@@ -41,11 +50,7 @@ class Snapshotter:
             self._task = None
             if self._task_index >= self._saved_index:
                 self._saved_index, self._ready = self._task_index, Compact(self._task_index, content)
-        limits, entries = self._limits, machine.applied_index - self._saved_index
-        is_due = entries >= limits.snapshot_entries or self._bytes >= limits.snapshot_bytes
-        if self._task is None and self._ready is None and is_due:
-            self._task_index, self._bytes = machine.applied_index, 0
-            self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, machine.to_snapshot()))
+        limits = self._limits
         if self._ready and (
             machine.applied_index - self._ready.last_included_index >= limits.catch_up_entries
             or self._bytes >= limits.catch_up_bytes
@@ -56,6 +61,20 @@ class Snapshotter:
     async def finish(self) -> None:
         if self._task is not None:
             await asyncio.gather(self._task, return_exceptions=True)
+
+
+def machine_from_disk(disk: Disk, index: int) -> Machine:
+    """Return the state machine of the snapshot on disk, with the entries up to `index` applied. Raises DiskError."""
+    log = disk.durable.log
+    name = log.snapshot.content
+    try:
+        machine = load_machine(name, disk.read_snapshot(name)) if log.snapshot.last_included_index else Machine()
+    except MalformedInputError as error:
+        raise DiskError(f"this version cannot read the snapshot at the beginning of the log: {error}") from error
+    for at in range(log.first_index, index + 1):
+        entry = log.entry_at(at)
+        machine.apply(at, entry.command, with_reads=False, configuration=entry.configuration)
+    return machine
 
 
 def load_machine(name: bytes, chunks: Iterable[bytes]) -> Machine:

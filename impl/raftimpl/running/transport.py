@@ -6,7 +6,7 @@ if there is no connection, or if the receiver is slow to read earlier messages. 
 A connection begins with a handshake, which names the cluster and both servers. With TLS, the certificate must be for
 the named server or its host. With or without TLS, the receiver then asks the named server, at its configured address,
 to confirm the connection. So an attacker who reaches the peer port cannot impersonate a server without controlling its
-address.
+address. `raftimpl.running.admission` has the rules, and their exception for servers without a leader.
 
 Then come frames, each a message with its sender's logical clock, in MessagePack. Each snapshot has a separate
 connection, and its receiver acknowledges every piece. Requests for the remaining time of a lease, which are not part of
@@ -17,19 +17,32 @@ import asyncio
 import socket
 import ssl
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from typing import Any
+
+from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import InstallSnapshot, MalformedInputError, Message
 from raftimpl.etcd.failures import RateLimitedWarning, report_failure
 from raftimpl.etcd.listener import Address, Listener
+from raftimpl.running import admission
 from raftimpl.running import peer_protocol as protocol
-from raftimpl.running.dialer import MAX_RETRY_DELAY_S, MIN_RETRY_DELAY_S, Dialer, Link, detect_broken_network
+from raftimpl.running.configuration import url_of
+from raftimpl.running.dialer import (
+    MAX_RETRY_DELAY_S,
+    MIN_RETRY_DELAY_S,
+    Dialer,
+    Link,
+    detect_broken_network,
+    valid_urls,
+)
 from raftimpl.running.files import CHUNK_BYTES
-from raftimpl.running.folder import Folder, Members
+from raftimpl.running.folder import Folder
 from raftimpl.running.interfaces import DiskError
 from raftimpl.running.logs import logger
+from raftimpl.running.membership import MAX_READ_ELECTION_TIMEOUTS, Roster
 from raftimpl.running.node import Node
 from raftimpl.running.snapshots import snapshot_index
 from raftimpl.running.snapshotter import load_machine
@@ -52,12 +65,13 @@ class Acceptor:
     def __init__(
         self,
         serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]],
-        tls: ssl.SSLContext | None = None,
+        tls: ssl.SSLContext | None,
+        listener: type[Listener],
     ) -> None:
         self._serve, self._tls = serve, tls
-        self._listener = Listener(self._accept, "cannot accept connections from other servers")
+        self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
-        self._open: set[asyncio.Task[None]] = set()
+        self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
         self._unidentified: dict[asyncio.Task[None], str] = {}
 
     async def listen(self, addresses: Iterable[Address]) -> list[Address]:
@@ -87,9 +101,9 @@ class Acceptor:
             del self._unidentified[oldest]
             oldest.cancel()
         task = asyncio.get_running_loop().create_task(self._handle(connected))
-        self._open.add(task)
+        self._open[task] = None
         self._unidentified[task] = remote[0]
-        for done in (report_failure, self._open.discard, self.identify):
+        for done in (report_failure, self._open.pop, self.identify):
             task.add_done_callback(done)
 
     async def _handle(self, connected: socket.socket) -> None:
@@ -119,14 +133,16 @@ class TcpTransport:
     """
 
     node: Node
+    roster: Roster
 
-    def __init__(self, dialer: Dialer, folder: Folder, tls: ssl.SSLContext | None = None) -> None:
+    def __init__(
+        self, dialer: Dialer, folder: Folder, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
+    ) -> None:
         self._dialer, self._folder, self._names = dialer, folder, dialer.names
-        self._acceptor = Acceptor(self.serve, tls)
+        self._acceptor = Acceptor(self.serve, tls, listener)
         self.listen = self._acceptor.listen
         self.client_urls: dict[int, tuple[str, ...]] = {}
         """The client URLs that other servers have announced."""
-        self._members: Mapping[int, Member] = {}
         self._links: dict[int, Link] = {}
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
@@ -137,13 +153,15 @@ class TcpTransport:
         )
 
     def start(self, node: Node) -> None:
-        self.node, self._dialer.distrusted, self._dialer.fail = node, node.distrusted, node.fail
-        self._connect()
+        self.node = node
+        self._dialer.distrusted = node.distrusted
+        self._dialer.removed = node.on_removed
+        self._dialer.fail = node.fail
         self._acceptor.start()
 
-    def set_members(self, members: Mapping[int, Member]) -> None:
-        self._members = members
-        self._dialer.set_members(members)
+    def set_roster(self, roster: Roster) -> None:
+        self.roster = roster
+        self._dialer.set_roster(roster)
         self._connect()
 
     def _connect(self) -> None:
@@ -166,10 +184,11 @@ class TcpTransport:
         return (peer, "messages") in self._incoming
 
     async def close(self) -> None:
+        await self._acceptor.close()  # first, because an admission adds a link
         tasks = [*self._snapshot_tasks.values(), *(link.task for link in self._links.values())]
         for task in tasks:
             task.cancel()
-        await asyncio.gather(self._acceptor.close(), *tasks, return_exceptions=True)
+        await asyncio.gather(*tasks, return_exceptions=True)
 
     # Sending
 
@@ -186,7 +205,7 @@ class TcpTransport:
     async def _send_snapshot(self, to: int, message: InstallSnapshot, clock: int) -> None:
         name = message.snapshot.content
         try:
-            reader, writer = await self._dialer.dial(to, name)
+            reader, writer = await self._dialer.dial(to, snapshot=name)
         except protocol.NO_CONNECTION:
             return
         try:
@@ -220,14 +239,21 @@ class TcpTransport:
 
     async def remaining_ttl(self, to: int, lease: int) -> float | None:
         """Ask a server for the remaining seconds of a lease; None if it does not answer or is not the leader."""
+        return await self._ask_seconds(to, protocol.HANDSHAKE_TIMEOUT_S, lease=lease)
+
+    async def measure_read(self, to: int) -> float | None:
+        """Ask a server for the seconds that a linearizable read takes there; None if it does not answer in time."""
+        timeout_s = 2 * MAX_READ_ELECTION_TIMEOUTS * self.node.timing.election_timeout  # half of it to connect
+        # Earlier versions do not know this question. They take it for one about a lease, to which learners say None.
+        return await self._ask_seconds(to, timeout_s, measures_read=True, lease=0)
+
+    async def _ask_seconds(self, to: int, timeout_s: float, **purpose: Any) -> float | None:
         try:
-            reader, writer = await self._dialer.dial(to, lease=lease)
-            try:
-                async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
+            async with asyncio.timeout(timeout_s):
+                reader, writer = await self._dialer.dial(to, **purpose)
+                with closing(writer):
                     encoded = await protocol.read_frame(reader, longest=protocol.MAX_HANDSHAKE_BYTES)
-                return protocol.decode_seconds(encoded)
-            finally:
-                writer.close()
+            return protocol.decode_seconds(encoded)
         except protocol.NO_CONNECTION:
             return None
 
@@ -238,10 +264,12 @@ class TcpTransport:
         detect_broken_network(writer)
         try:
             handshake = await self._identify(reader, writer)
-            if handshake is None or handshake.token_to_confirm is not None or handshake.joins_at is not None:
+            if handshake is None or handshake.token_to_confirm is not None or handshake.is_first_start:
                 return
             if handshake.lease is not None:
-                protocol.write_frame(writer, ENCODER.encode(self.node.remaining_ttl(handshake.lease)))
+                node = self.node
+                seconds = await node.measure_read() if handshake.measures_read else node.remaining_ttl(handshake.lease)
+                protocol.write_frame(writer, ENCODER.encode(seconds))
                 await writer.drain()
             elif handshake.snapshot is not None:
                 with self._replace_connection(handshake.sender, "snapshot"):
@@ -271,57 +299,66 @@ class TcpTransport:
 
     async def _identify(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> protocol.Handshake | None:
         """Answer a handshake; return it if the connection is accepted."""
-        handshake, answer, peer = None, protocol.HandshakeAnswer(), "unknown"
+        peer = "unknown"
         async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
             encoded = await protocol.read_frame(reader, longest=protocol.MAX_HANDSHAKE_BYTES)
             try:
-                handshake = protocol.read_handshake(encoded, self._dialer.cluster_id, self._dialer.server, self._names)
-                if handshake.joins_at is not None:
-                    answer = protocol.HandshakeAnswer(admission=self._admission(handshake.joins_at))
-                else:
-                    peer = self._names[handshake.sender]
-                    await self._require_genuine(handshake, writer)
+                with suppress(MalformedInputError):
+                    peer = self._names.get(protocol.decode_version(encoded).sender, peer)
+                handshake = protocol.read_handshake(encoded, self._names)
+                answer = await self._answer(handshake, writer.get_extra_info("peercert"))
             except protocol.PeerError as error:
-                answer = protocol.HandshakeAnswer(str(error), isinstance(error, protocol.DistrustedError))
-                handshake = None
+                answer = protocol.refusal_of(error)
                 self._warn_refused[peer](peer=peer, reason=str(error), remote=writer.get_extra_info("peername"))
             protocol.write_frame(writer, ENCODER.encode(answer))
             await writer.drain()
-        return handshake
+        return None if answer.refusal else handshake
 
-    def _admission(self, urls: tuple[str, ...]) -> Members:
-        """Admit a new server, which is known by its peer URLs. Raises PeerError if it is not a member."""
-        founders = len(self.node.raft.first_configuration.voters)
-        for number, member in self._members.items():
-            if number >= founders and set(member.peer_urls) == set(urls):
-                return Members(self._dialer.cluster_id, number, founders, tuple(self._members.values()))
-        raise protocol.PeerError(
-            f"no member has the peer URLs {','.join(urls)}: add it first, with `etcdctl member add`"
-        )
-
-    async def _require_genuine(self, handshake: protocol.Handshake, writer: asyncio.StreamWriter) -> None:
-        """Raise PeerError, with the reason, unless the connection is the sender's and is allowed."""
-        sender = handshake.sender
-        if sender not in self._dialer.peers:
-            raise protocol.DistrustedError(f"{self._names[sender]} was removed from the cluster")
-        name, (host, _) = self._names[sender], self._dialer.peers[sender]
-        require_certificate_for(writer.get_extra_info("peercert"), name, host)
+    async def _answer(self, handshake: protocol.Handshake, certificate: Any) -> protocol.HandshakeAnswer:
+        """Return the answer to a handshake that is accepted. Raises PeerError, with the reason, for others."""
+        own = self._dialer.own
+        if handshake.joins_at is not None:
+            if await self.node.measure_read() is None:
+                raise protocol.PeerError(f"{own.me.name} does not reach a quorum")
+            identity = admission.admit_joiner(handshake.joins_at, own, self.roster, self._folder.seen_peers)
+            return protocol.HandshakeAnswer(admission=identity)
+        if founder := handshake.founder:
+            admission.require_new_founder(founder, handshake.cluster_id, own, self.roster, self._folder.seen_peers)
+            return protocol.HandshakeAnswer()
+        admission.require_same_cluster(handshake, own, self.roster)
         if handshake.token_to_confirm is not None:
-            self._dialer.require_dialing(sender, handshake.token_to_confirm)
-        elif handshake.lease is None:  # the remaining time of a lease is not secret
-            await self._dialer.confirm(sender, handshake.token)
-            me = self._names[self._dialer.server]
-            if not await self._folder.accept_peer(sender, handshake.epochs):
-                raise protocol.DistrustedError(  # the folder of this server may also be the old copy
-                    f"{me} has seen {name} with another data folder, or with a newer state of this one: {name} or {me}"
-                    " has an old data folder, and has lost votes or entries. Stop that server, and restore its folder"
-                    " or replace the server"
-                )
-            if sender in self._dialer.distrusted_by:  # messages would go in one direction only
-                raise protocol.PeerError(
-                    f"{name} does not trust the data folder of {me}, so {me} does not listen to {name}"
-                )
-            self.client_urls[sender] = handshake.client_urls
+            self._dialer.require_dialing(handshake.sender, handshake.token_to_confirm)
+            return protocol.HandshakeAnswer()
+        sender = with_certified_urls(self._expected_sender(handshake), certificate)
+        if handshake.lease is None:  # the answers to questions are not secret
+            await self._admit(sender, handshake)
+        return protocol.HandshakeAnswer()
+
+    def _expected_sender(self, handshake: protocol.Handshake) -> Member:
+        return admission.expected_sender(handshake, self._dialer.peers.get(handshake.sender), self.node.is_leaderless)
+
+    async def _admit(self, sender: Member, handshake: protocol.Handshake) -> None:
+        """Raise PeerError, with the reason, unless the connection is the sender's, and its data folder is intact."""
+        url = await self._dialer.confirm(sender, handshake.token)
+        name = admission.name_of(sender)
+        me = self._dialer.own.me.name
+        if not await self._folder.accept_peer(sender.number, handshake.epochs):
+            raise protocol.DistrustedError(  # the folder of this server may also be the old copy
+                f"{me} has seen {name} with another data folder, or with a newer state of this one: {name} or {me}"
+                " has an old data folder, and has lost votes or entries. Stop that server, and restore its folder"
+                " or replace the server"
+            )
+        if sender.number in self._dialer.distrusted_by:  # messages would go in one direction only
+            raise protocol.PeerError(
+                f"{name} does not trust the data folder of {me}, so {me} does not listen to {name}"
+            )
+        admission.require_same_cluster(handshake, self._dialer.own, self.roster)  # it may have been removed meanwhile
+        known = self._dialer.peers.get(sender.number)
+        if known is None or url not in known.peer_urls:
+            logger.warning("admitted a server at an unknown address, because there is no leader", peer=name, url=url)
+        self.client_urls[sender.number] = handshake.client_urls
+        self._dialer.found_at(sender, url)
+        self._connect()
 
     async def _receive_messages(self, sender: int, reader: asyncio.StreamReader) -> None:
         try:
@@ -378,3 +415,18 @@ class TcpTransport:
             protocol.write_frame(writer, str(error).encode()[: protocol.MAX_HANDSHAKE_BYTES])
             return
         self.node.receive(sender, message, received.clock, machine)
+
+
+def with_certified_urls(sender: Member, certificate: Any) -> Member:
+    """Return a server with those of its URLs that its certificate permits. Raises PeerError if there are none."""
+    urls = []
+    refusal = protocol.PeerError(f"{admission.name_of(sender)} has no valid peer URL")
+    for url in valid_urls(sender):
+        try:
+            require_certificate_for(certificate, admission.name_of(sender), url_of("peer-urls", url).host)
+            urls.append(url)
+        except protocol.PeerError as error:
+            refusal = error
+    if not urls:
+        raise refusal
+    return replace(sender, peer_urls=tuple(urls))

@@ -13,6 +13,7 @@ power failure it may be older than the log, never newer.
 
 import enum
 import itertools
+import math
 import struct
 import zlib
 from pathlib import Path
@@ -480,15 +481,19 @@ class WriteAheadLog:
         self._segments.append(Segment(number + 1, path, self.hard.last_index))
         self._end = Position(record, number + 1, len(header), checksum)
 
-    def discard(self) -> None:
+    @property
+    def has_obsolete_segment(self) -> bool:
+        return any(second.last_index <= self.hard.snapshot.last_included_index for second in self._segments[1:2])
+
+    def discard(self, max_bytes: float = math.inf) -> None:
         """Remove the oldest segments whose entries are all in the durable snapshot. The last segment always stays.
 
         The file `synced` is fsynced first, because its position must not be in a removed segment.
         """
-        covered = self.hard.snapshot.last_included_index
-        if len(self._segments) > 1 and self._segments[1].last_index <= covered:
+        if self.has_obsolete_segment:
             self._synced_file.sync()
-        while len(self._segments) > 1 and self._segments[1].last_index <= covered:
+        while self.has_obsolete_segment and max_bytes > 0:
+            max_bytes -= self.segment_bytes
             self._files.remove(self._segments.pop(0).path)
             self._files.sync_folder(self._folder)
 

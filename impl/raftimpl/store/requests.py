@@ -175,6 +175,7 @@ class Member(StoreMessage, frozen=True):
     """A member of the cluster. `number` is its id in the core; clients know its `id`, an unsigned 64-bit number.
 
     A member that has never started has no name. `is_learner`: it remains a learner until a client promotes it.
+    That is the request of the operator; the role is in the core's configuration.
     """
 
     number: Annotated[int, msgspec.Meta(ge=0)]

@@ -1,8 +1,8 @@
-"""A simulated disk and a simulated network, with the faults that real ones have."""
+"""A disk and a network in memory, for tests of the node alone. `raftproof torture` runs the real ones."""
 
 import asyncio
 import hashlib
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from random import Random
 
@@ -13,7 +13,6 @@ from raftimpl.core.types import DurableState, InstallSnapshot, Message, Persist
 from raftimpl.running.interfaces import DiskError, MissingSnapshotError
 from raftimpl.running.node import Node
 from raftimpl.running.peer_protocol import ClockedMessage, decode_message
-from raftimpl.store.requests import Member
 
 MIN_SYNC_S = 0.0001
 MAX_SYNC_S = 0.005
@@ -30,8 +29,7 @@ class VirtualDisk:
     incarnation: int = 0
     records: int = 0
     is_full: bool = False
-    on_next_sync: Callable[[], object] | None = None
-    """Called once, during the next sync; that sync never finishes."""
+    commit_index: int = 0
     _snapshots: dict[bytes, bytes] = field(default_factory=dict)
     _synced_records: int = 0
     _appended: list[Persist] = field(default_factory=list)
@@ -46,7 +44,6 @@ class VirtualDisk:
         """Lose the data that is not fsynced, or only its last part: a batch may be torn."""
         self._crashed.set()
         self._crashed = asyncio.Event()
-        self.on_next_sync = None
         self._make_durable(self.random.randint(0, len(self._appended)))
         self._appended.clear()
         self.records = self._synced_records
@@ -63,13 +60,16 @@ class VirtualDisk:
         await self._wait_for_disk()
         self._make_durable(count)
 
+    def record_commit(self, index: int) -> None:
+        self.commit_index = index
+
+    def sync_commit(self) -> None:
+        pass
+
     async def _wait_for_disk(self) -> None:
         """Wait for the duration of a write. Raises DiskError if the disk is full or the server has crashed."""
-        crashed, notify, self.on_next_sync = self._crashed, self.on_next_sync, None
+        crashed = self._crashed
         await asyncio.sleep(self.random.uniform(MIN_SYNC_S, self.max_sync_s))
-        if notify:
-            notify()
-            await crashed.wait()
         if crashed.is_set():
             raise DiskError("the server has crashed")
         if self.is_full:
@@ -119,9 +119,6 @@ class VirtualNetwork:
         self.random = random
         self.conditions = NetworkConditions()
         self.cut: set[Link] = set()
-        """Links between places. A server that replaces another one has a new id, but the same place."""
-        self.places: dict[int, int] = {}
-        """The place of each server whose id is another number."""
         self.disks: dict[int, VirtualDisk] = {}
         self._nodes: dict[int, Node] = {}
         self.delivered = 0
@@ -129,7 +126,7 @@ class VirtualNetwork:
         """Refused messages: the refusing server, the sender, the reason."""
 
     def _is_cut(self, sender: int, to: int) -> bool:
-        return (self.places.get(sender, sender), self.places.get(to, to)) in self.cut
+        return (sender, to) in self.cut
 
     def connect(self, server: int, node: Node) -> None:
         """Start delivering to a server. Messages from before its restart may still arrive."""
@@ -198,8 +195,12 @@ class VirtualTransport:
     def start(self, node: Node) -> None:
         self._network.connect(self._server, node)
 
-    def set_members(self, members: Mapping[int, Member]) -> None:
+    def set_roster(self, roster: object) -> None:
         """Do nothing: all servers can reach each other."""
 
     def refuse(self, sender: int, reason: str) -> None:
         self._network.refused.append((self._server, sender, reason))
+
+    async def remaining_ttl(self, to: int, lease: int) -> float | None:
+        node = self._network._nodes.get(to)
+        return node.remaining_ttl(lease) if node else None

@@ -1,6 +1,5 @@
 """Check watches: a client that watches all keys must receive every change of the store once, in order."""
 
-import asyncio
 import sys
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
@@ -12,8 +11,6 @@ from raftimpl.etcd.range_tree import FROM_KEY
 from raftimpl.etcd.watch import Watch
 from raftimpl.etcd.watch_hub import WatchHub
 from raftimpl.running.backend import NodeBackend
-from raftimpl.running.configuration import ServerOptions, configuration_of
-from raftimpl.running.node import Node
 from raftimpl.store.store import Store
 
 FIRST_REVISION = 1
@@ -31,13 +28,11 @@ class Change(NamedTuple):
 class WatchClient:
     """Watches all keys of one server process from the first revision on. `received` has the received changes."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, backend: NodeBackend) -> None:
         self.received: list[Change] = []
-        self._node = node
-        self._backend = NodeBackend(configuration_of(ServerOptions()), node, {}, no_remaining_ttl)
-        self.task = asyncio.create_task(self._receive())
+        self._backend = backend
 
-    async def _receive(self) -> None:
+    async def receive(self) -> None:
         hub = WatchHub(self._backend)
         responses = Watch(self._backend, hub).watch(all_keys())
         try:
@@ -48,18 +43,13 @@ class WatchClient:
             await hub.stop()
 
     async def findings(self, name: str) -> Sequence[Finding]:
-        return watch_differences(name, self.received, store_changes(self._node.machine.store))
+        return watch_differences(name, self.received, store_changes(self._backend.store))
 
 
 async def all_keys() -> AsyncIterator[rpc.WatchRequest]:
     """Create a watch on all keys from the first revision on."""
     create = rpc.WatchCreateRequest(key=FROM_KEY, range_end=FROM_KEY, start_revision=FIRST_REVISION)
     yield rpc.WatchRequest(create_request=create)
-
-
-async def no_remaining_ttl(server: int, lease: int) -> float | None:
-    """Return no remaining time of a lease: watches do not need it."""
-    return None
 
 
 def change(event: mvcc.Event) -> Change:

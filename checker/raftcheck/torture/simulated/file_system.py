@@ -133,6 +133,9 @@ class PowerSystem(SystemCalls):
     def is_regular(self, descriptor: int) -> bool:
         return not self._open[descriptor].is_folder
 
+    def size(self, descriptor: int) -> int:
+        return len(self._open[descriptor].content)
+
     def killed(self) -> "PowerSystem":
         """Return the file system after all its processes were killed."""
         return PowerSystem(self.root)
@@ -167,7 +170,7 @@ class PowerSystem(SystemCalls):
 
     def _find(self, path: str) -> Inode:
         inode = self.root
-        for part in PurePosixPath(path).parts[1:]:
+        for part in filter(None, path.split("/")):
             if not inode.is_folder:
                 raise error(errno.ENOTDIR)
             if part not in inode.entries:
@@ -192,12 +195,12 @@ class PowerSystem(SystemCalls):
             self._open[self._next] = inode
             return self._next
 
-    def close(self, descriptor: int) -> None:  # type: ignore[override]
+    def close(self, descriptor: int) -> None:
         with self._call("close"):
             del self._open[descriptor]
             self._locks.pop(descriptor, None)
 
-    def pread(self, descriptor: int, size: int, offset: int) -> bytes:  # type: ignore[override]
+    def pread(self, descriptor: int, size: int, offset: int) -> bytes:
         with self._call("pread"):
             return bytes(self._open[descriptor].content[offset : offset + size])
 
@@ -208,7 +211,7 @@ class PowerSystem(SystemCalls):
             self._change(self._open[descriptor], written(part, offset))
             return len(part)
 
-    def ftruncate(self, descriptor: int, size: int) -> None:  # type: ignore[override]
+    def ftruncate(self, descriptor: int, size: int) -> None:
         with self._call("ftruncate"):
             self._change(self._open[descriptor], truncated(size))
 
