@@ -88,6 +88,7 @@ class Storage:
 
 class Listener:
     has_capacity = is_leaderless = True
+    machine = Machine()
 
     async def measure_read(self) -> float:
         return 0.1

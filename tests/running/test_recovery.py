@@ -11,9 +11,11 @@ from raftcheck.cli.main import main
 from raftcheck.torture.clients import RefusedError
 from raftcheck.torture.simulated.disasters import save_snapshot
 from raftcheck.torture.simulated.disk import VirtualDisk
-from raftcheck.torture.simulated.server import TIMING
+from raftcheck.torture.simulated.server import TIMING, founder_options, options_for
 from raftimpl.running.commit_file import encode_index
+from raftimpl.running.files import Files
 from raftimpl.running.interfaces import DiskError, RemovedError
+from raftimpl.running.snapshots import Snapshots
 from tests.running.folders import opened
 from tests.running.machines import Machines, on_machines, until
 from tests.running.processes import running
@@ -122,6 +124,55 @@ def test_a_majority_with_empty_folders_does_not_start(founders: int) -> None:
             assert not cluster[number].disk.root.entries
 
     scenario()
+
+
+@on_machines
+async def test_a_wiped_founder_is_refused_by_a_server_that_has_never_met_it(cluster: Machines) -> None:
+    options = founder_options(3)
+    for number in (0, 1):
+        cluster.start(number, options[number])
+    await asyncio.sleep(3)
+    cluster.kill(1)
+    cluster.start(2, options[2])
+    await cluster.put(2)
+    cluster.kill(0)
+    cluster.start(1, options[1])
+    await asyncio.sleep(3)
+    assert "has already been bootstrapped" in str(cluster[1].error)
+
+
+@on_machines
+async def test_a_joiner_without_the_data_cannot_be_forced(cluster: Machines) -> None:
+    await cluster.found(1)
+    await cluster.add("s1")
+    cluster.start(1, options_for("s1", "http://s1:1", ["s0=http://s0:1"], initial_cluster_state="existing"))
+    while not cluster[1].latest:
+        await asyncio.sleep(0.0001)
+    cluster.kill(1)
+    cluster[1].options = replace(cluster[1].options, force_new_cluster=True)
+    cluster[1].start()
+    await asyncio.sleep(3)
+    assert "has never caught up" in str(cluster[1].error)
+    await cluster.put(0)
+
+
+@on_machines
+async def test_a_forced_cluster_forgets_the_servers_that_it_has_met(cluster: Machines) -> None:
+    await cluster.found(1)
+    await cluster[0].call(lambda _: cluster.node(0).disk.accept_peer(1, [7]))  # a member whose addition it has missed
+    cluster.kill(0)
+    await force(cluster, 0)
+    await cluster.grow("s1")
+
+
+def test_removing_a_snapshot_harms_no_hard_link_and_no_reader(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftimpl.running.files.FREED_BYTES", 10)
+    snapshots = Snapshots(Files(), tmp_path)
+    linked, read, _, latest = (snapshots.save(index, iter([bytes(100)])) for index in range(4))
+    (tmp_path / "copy").hardlink_to(snapshots.path(linked))
+    reader = snapshots.read(read)
+    snapshots.remove_before(latest)
+    assert (tmp_path / "copy").read_bytes() == b"".join(reader) == bytes(100)
 
 
 # Real processes

@@ -205,11 +205,10 @@ class ObeysUncommittedRemoval(TcpTransport):
         return super()._expected_sender(handshake)
 
 
-class AdmitsEmptyFolders(Folder):
+class AdmitsEmptyFolders(TcpTransport):
     """A server does not tell a founder with an empty data folder that it has run before."""
 
-    @property
-    def seen_peers(self) -> frozenset[int]:
+    def _seen_servers(self) -> frozenset[int]:
         return frozenset()
 
 

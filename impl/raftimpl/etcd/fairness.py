@@ -108,8 +108,7 @@ async def reserved_memory(budgets: SharedBudgets | None, size: int) -> AsyncIter
     connection = CONNECTION.get()
     async with RESERVATIONS.setdefault(connection, asyncio.Lock()) if connection else nullcontext():
         await wait_for_capacity()
-        await turn()
-        await budgets.reserve(size)
+        await budgets.reserve(size, turn)
     try:
         yield
     finally:

@@ -8,7 +8,7 @@ and the name of the budget. /metrics counts these cases.
 import asyncio
 import enum
 from collections import Counter, deque
-from collections.abc import Callable, Collection
+from collections.abc import Awaitable, Callable, Collection
 from time import monotonic, sleep
 from typing import NamedTuple, Protocol
 
@@ -246,9 +246,13 @@ class SharedBudgets:
         if more < 0:
             self._memory_freed.set()
 
-    async def reserve(self, size: int) -> None:
-        """Count a response before it is built. While the budget is exceeded, callers wait, in order."""
+    async def reserve(self, size: int, turn: Callable[[], Awaitable[None]]) -> None:
+        """Count a response before it is built. While the budget is exceeded, callers wait, in order.
+
+        Only the first of them waits for a `turn`, so that other large work is not queued behind all of them.
+        """
         async with self._reserving:
+            await turn()
             while self.response_bytes > MAX_RESPONSE_BYTES:
                 self._memory_freed.clear()
                 await self._memory_freed.wait()

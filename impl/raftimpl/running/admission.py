@@ -66,7 +66,7 @@ def expected_sender(handshake: Handshake, known: Member | None, is_leaderless: b
     return replace(known or claimed, number=handshake.sender, peer_urls=tuple(dict.fromkeys(urls)))
 
 
-# Servers with an empty data folder. `seen` are the numbers of the servers whose epochs this one has.
+# Servers with an empty data folder. `seen` are the servers that have connected to this one, or written to the log.
 
 
 def admit_joiner(urls: tuple[str, ...], own: Members, roster: Roster, seen: Collection[int]) -> Members:

@@ -16,7 +16,7 @@ from raftimpl.running.transport import TcpTransport
 from raftimpl.store import errors
 from raftimpl.store.checks import added_bytes
 from raftimpl.store.errors import RequestError
-from raftimpl.store.requests import Alarm, Member, Response, Write
+from raftimpl.store.requests import Alarm, LeaseKeepAlive, Member, Response, Write
 from raftimpl.store.store import Store
 
 DEFAULT_QUOTA_BYTES = 2 * 2**30
@@ -131,6 +131,14 @@ class NodeBackend:
             read_s = await self._transport.measure_read(self._node.roster.with_id(member).number)
         election_timeout_s = self._node.timing.election_timeout
         await self._change(lambda roster: membership.promotion(roster, member, read_s, election_timeout_s))
+
+    async def publish_start(self) -> None:
+        """Begin a session by a write without effect. It tells servers that never meet this one that it has run."""
+        while self._node.state.id not in self._node.machine.sessions:
+            with suppress(RequestError):
+                await self.confirm_read()  # without a leader, the write would count as a failed proposal
+                await self._node.write(LeaseKeepAlive(id=0))
+            await asyncio.sleep(self._node.timing.heartbeat_interval)
 
     async def complete_join(self) -> None:
         """Publish the name of a new server. Then request its promotion, unless it was added to remain a learner."""

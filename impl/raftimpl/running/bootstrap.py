@@ -74,10 +74,14 @@ async def force_new_cluster(folder: Folder, own: Members) -> Members:
     Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged
     them. The result is a snapshot, so that later members never apply a change that has removed this server.
 
-    Raises DiskError. After a crash, it can be repeated.
+    Raises DiskError, and ConfigurationError for a server without the data. After a crash, it can be repeated.
     """
     log = folder.durable.log
     last = log.configuration_at(log.last_index) or Configuration(frozenset(range(own.founders)))
+    if not log.last_index or own.number not in last.members | last.removed:
+        raise ConfigurationError(
+            f"--force-new-cluster: {folder.path} has never caught up: expected the data folder of a surviving server"
+        )
     me = frozenset({own.number})
     machine = machine_from_disk(folder, log.last_index)
     machine.applied_index = machine.last_change = log.last_index + 1
@@ -86,7 +90,7 @@ async def force_new_cluster(folder: Folder, own: Members) -> Members:
 
     # The generation comes first: the old members must never get the new log.
     own = replace(own, generation=own.generation + 1)
-    folder.record_members(own)
+    folder.begin_generation(own)
     term = folder.durable.current_term + 1
     alone = Configuration(voters=me, removed=(last.members | last.removed) - me)
     snapshot = Snapshot(machine.applied_index, term, name, alone)

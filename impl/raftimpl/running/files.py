@@ -76,8 +76,10 @@ class SystemCalls:
         """Return whether an open file is a regular file: not a folder, FIFO, socket or device."""
         return stat.S_ISREG(os.fstat(descriptor).st_mode)
 
-    def size(self, descriptor: int) -> int:
-        return os.fstat(descriptor).st_size
+    def unlinked_size(self, descriptor: int) -> int:
+        """Return the size of an open file that has no name any more; 0 if it still has a hard link."""
+        status = os.fstat(descriptor)
+        return 0 if status.st_nlink else status.st_size
 
     flock = staticmethod(fcntl.flock)
 
@@ -133,7 +135,7 @@ class File:
     def shrink_gradually(self) -> None:
         """Free the space of a removed file in parts, before `close` frees the rest."""
         with disk_errors("truncate", self.path):
-            sizes = range(self._system.size(self._descriptor) - FREED_BYTES, 0, -FREED_BYTES)
+            sizes = range(self._system.unlinked_size(self._descriptor) - FREED_BYTES, 0, -FREED_BYTES)
         for size in sizes:
             self.truncate(size)
             self.sync()

@@ -243,9 +243,11 @@ class Folder:
         if self._committed.is_dirty and (self._commit_sync is None or self._commit_sync.done()):
             self._commit_sync = self._storing.submit(self._run_guarded, self._committed.sync)
 
-    def record_members(self, members: Members) -> None:
-        """Replace the members in the file `identity`; the ids of the cluster and of this server must be the same."""
+    def begin_generation(self, members: Members) -> None:
+        """Record the next generation of this server, and forget its peers, whose numbers may be used again."""
         write_identity(self._files, self.path, members)
+        self._peer_epochs.clear()
+        self._files.replace_json(self.path / PEERS, self._peer_epochs)
 
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         return await self._run(self._storing, self._snapshots.save, index, chunks)

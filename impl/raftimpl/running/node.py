@@ -43,6 +43,11 @@ from raftimpl.store.requests import LeaseExpire, Member, MemberChange, Response,
 FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
 """The same as in etcd."""
 
+REMOVED = (
+    "this server was removed from the cluster, by `etcdctl member remove` or by --force-new-cluster at another server."
+    " To let it join again, add it as a new member, with a new data folder"
+)
+
 
 class Node:
     """One server of a cluster. `run` serves until `stop`; the other coroutines are for its clients.
@@ -477,8 +482,7 @@ class Node:
         self.roster = roster_of(self.state.id, self._first_members, configuration, self.machine, self.state.log)
         self.transport.set_roster(self.roster)
         if self.state.id in configuration.removed:
-            advice = "To let it join again, delete its data folder and add it as a new member"
-            self.fail(RemovedError(f"this server was removed from the cluster. {advice}"))
+            self.fail(RemovedError(REMOVED))
 
     def _notify(self) -> None:
         self._changed.set()

@@ -142,6 +142,9 @@ async def started(
         folder = stack.enter_context(closing(build.folder.create_or_open(configuration.data_dir, members, system)))
         if is_new:
             logger.info("created the data folder", folder=str(configuration.data_dir))
+        else:
+            log = folder.durable.log
+            logger.info("loaded the data folder", last_term=log.last_term, last_index=log.last_index)
         if folder.repaired:
             logger.warning("truncated an incomplete write at the end of the log", repaired=folder.repaired)
         files = configuration.peer_tls
@@ -164,7 +167,11 @@ async def started(
         stack.push_async_callback(asyncio.wait, [running])
         stack.callback(node.stop)
         backend = build.backend(configuration, node, transport)
-        for work in (backend.complete_join(), compact_regularly(node, configuration.retention)):
+        for work in (
+            backend.publish_start(),
+            backend.complete_join(),
+            compact_regularly(node, configuration.retention),
+        ):
             stack.callback(asyncio.create_task(work).cancel)
         yield Server(configuration, node, backend, running)
     await running

@@ -320,10 +320,10 @@ class TcpTransport:
         if handshake.joins_at is not None:
             if await self.node.measure_read() is None:
                 raise protocol.PeerError(f"{own.me.name} does not reach a quorum")
-            identity = admission.admit_joiner(handshake.joins_at, own, self.roster, self._folder.seen_peers)
+            identity = admission.admit_joiner(handshake.joins_at, own, self.roster, self._seen_servers())
             return protocol.HandshakeAnswer(admission=identity)
         if founder := handshake.founder:
-            admission.require_new_founder(founder, handshake.cluster_id, own, self.roster, self._folder.seen_peers)
+            admission.require_new_founder(founder, handshake.cluster_id, own, self.roster, self._seen_servers())
             return protocol.HandshakeAnswer()
         admission.require_same_cluster(handshake, own, self.roster)
         if handshake.token_to_confirm is not None:
@@ -333,6 +333,9 @@ class TcpTransport:
         if handshake.lease is None:  # the answers to questions are not secret
             await self._admit(sender, handshake)
         return protocol.HandshakeAnswer()
+
+    def _seen_servers(self) -> frozenset[int]:
+        return self._folder.seen_peers.union(self.node.machine.sessions)
 
     def _expected_sender(self, handshake: protocol.Handshake) -> Member:
         return admission.expected_sender(handshake, self._dialer.peers.get(handshake.sender), self.node.is_leaderless)

@@ -142,8 +142,8 @@ class Disasters:
             return problem and f"{title}, with --force-new-cluster: {problem}"
 
     async def _wiped_majority(self, moment: Moment) -> str:
-        """Servers that have lost their disks form no cluster beside a voter that they can ask."""
-        survivor, *others = [image for _, image in sorted(moment.voters.items())]
+        """Servers that have lost their disks do not start if a voter in their --initial-cluster runs."""
+        survivor, *others = self._random.sample(list(moment.voters.values()), len(moment.voters))
         if survivor is None:
             return ""
         known_as = f"{survivor.options.name}={survivor.options.listen_peer_urls}"
@@ -152,6 +152,7 @@ class Disasters:
             for image in others
             if image and known_as in image.options.initial_cluster.split(",")
         ]
+        self._counts["wiped servers"] += len(wiped)
         title = f"only {survivor.options.name} keeps its disk"
         async with self._running(title, [survivor, *wiped]) as servers:
             await asyncio.sleep(1)

@@ -133,7 +133,7 @@ class PowerSystem(SystemCalls):
     def is_regular(self, descriptor: int) -> bool:
         return not self._open[descriptor].is_folder
 
-    def size(self, descriptor: int) -> int:
+    def unlinked_size(self, descriptor: int) -> int:
         return len(self._open[descriptor].content)
 
     def killed(self) -> "PowerSystem":

@@ -22,7 +22,7 @@ from raftimpl.store.requests import Member
 T = TypeVar("T")
 
 SPARES = 2
-"""Operators add no servers to a cluster that has so many more than at its start."""
+"""The number of servers by which operators may grow a cluster."""
 
 TIMEOUTS_S = (0.02, 0.2, 2.0, 2.0)
 
