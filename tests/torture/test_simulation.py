@@ -14,7 +14,7 @@ from raftcheck.torture.simulated.faults import FAULT_KINDS
 
 CAUGHT = {
     "sends-before-sync": (3, "trace"),
-    "skips-syncs": (3, "servers"),
+    "skips-syncs": (3, "majorities"),
     "forgets-vote": (3, "trace"),
     "confirms-reads-at-once": (3, "history"),
     "answers-reads-before-apply": (3, "history"),
@@ -42,9 +42,6 @@ CAUGHT = {
 
 SEEDS = range(1, 61)
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
-
-LATE = ("trace", "history")
-"""Judges that are asked at last."""
 
 
 @pytest.mark.thorough(but=["[1-3]"])
@@ -85,9 +82,8 @@ def test_fewer_faults_are_the_first_ones() -> None:
 def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
     servers, judge = CAUGHT[name]
-    most = 1 if judge in LATE else 20
     for seed in SEEDS:
-        run = torture(Plan(seed, servers, mutant_named(name)), tmp_path, most)
+        run = torture(Plan(seed, servers, mutant_named(name)), tmp_path)
         if judge in {finding.judge for finding in run.findings}:
             return
     pytest.fail(f"not found in {len(SEEDS)} runs")
