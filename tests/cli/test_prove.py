@@ -67,7 +67,13 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
     found = json.loads(file.read_text())
     assert found["verdict"] == "refuted"
     assert found["rule"] == {"election": "(n + 1) // 2", "commit": "(n + 1) // 2"}
-    assert found["counterexample"] == {"servers": 2, "first": ["s0"], "second": ["s1"], "text": "{s0} and {s1}"}
+    assert found["counterexample"] == {
+        "servers": 2,
+        "added": 0,
+        "first": ["s0"],
+        "second": ["s1"],
+        "text": "{s0} and {s1}",
+    }
     assert found["tolerance"] is None
 
 
@@ -86,11 +92,12 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
         (["--rule", "n + 1"], 4, ["VACUOUS", "no leader can be elected"]),
         (["--rule", "n // 2 + 2"], 0, ["PROVED", "no quorum", "with n = 1, 2. From n = 3 on"]),
         (
-            ["--election-rule", "n", "--commit-rule", "1"],
+            ["--election-rule", "n", "--commit-rule", "1", "--fixed-members"],
             0,
-            ["PROVED", "commits survive", "Any election quorum and"],
+            ["PROVED for fixed members only", "commits survive", "Any election quorum and"],
         ),
         (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
+        (["--commit-rule", "(n+1)//2"], 1, ["REFUTED", "{s0} and {s1} (after s1 has joined) are disjoint"]),
         (["--commit-rule", "n // 2"], 1, ["REFUTED", "✓ Any two election quorums share a server"]),
         (["--weights", "3,1,1,1"], 0, ["PROVED", "{s0, s1}, {s0, s2}, {s0, s3}.", "It survives 0 failures"]),
         (["--weights", "2, 2,1", "--rule", "n // 2"], 1, ["REFUTED", "{s0} and {s1} are disjoint"]),

@@ -43,7 +43,7 @@ def with_quorums(election: int, commit: int) -> type[Raft]:
     ],
 )
 def test_three_servers(election: str, commit: str, violates: str | None) -> None:
-    proof = check_quorum_rule(election_rule=election, commit_rule=commit)
+    proof = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
     sizes = RuleText(election)(3), RuleText(commit)(3)
     bounds = Bounds(servers=3, terms=2, entries=0, crashes=0, reads=1)
     claims = tuple(claim for claim in raft_properties(bounds) if claim.name not in LEFT_OUT)

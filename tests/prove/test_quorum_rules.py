@@ -1,15 +1,18 @@
 """Rules for every cluster size, against trying all sets of servers of small clusters."""
 
+from itertools import product
 from typing import Any
 from unittest.mock import patch
 
 import pytest
+import z3
 from hypothesis import given
 from hypothesis import strategies as st
 
 from raftcheck.model import ModelError
 from raftcheck.prove import RuleResult, check_quorum_rule, queries
-from raftcheck.prove.quorum.rules import DisjointQuorums
+from raftcheck.prove.quorum.rule_sizes import sizes_of
+from raftcheck.prove.quorum.rules import DisjointQuorums, Requirement
 from raftspec.quorum import majority
 from tests.prove.expressions import LINEAR_RULES, RULES, by_python, disjoint_pair_exists, sets_of_at_least
 
@@ -144,17 +147,17 @@ def test_tolerance(rule: str, formula: str | None, compared: str, first_fewer: i
     ],
 )
 def test_different_rules_for_elections_and_commits(election: str | None, commit: str | None, verdict: str) -> None:
-    assert check_quorum_rule(election_rule=election, commit_rule=commit).verdict == verdict
+    assert check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit).verdict == verdict
 
 
 def test_the_requirement_that_fails_is_named() -> None:
-    twice = check_quorum_rule(election_rule="1", commit_rule="n")
+    twice = check_quorum_rule(fixed_members=True, election_rule="1", commit_rule="n")
     assert [outcome.status for outcome in twice.outcomes] == ["refuted", "proved"]
     assert "Election Safety" in twice.outcomes[0].meaning
-    lost = check_quorum_rule(election_rule="n // 2 + 1", commit_rule="n // 2")
+    lost = check_quorum_rule(fixed_members=True, election_rule="n // 2 + 1", commit_rule="n // 2")
     assert [outcome.status for outcome in lost.outcomes] == ["proved", "refuted"]
     assert "Leader Completeness" in lost.outcomes[1].meaning
-    assert len(check_quorum_rule(election_rule="n // 2 + 1").outcomes) == 1
+    assert len(check_quorum_rule(fixed_members=True, election_rule="n // 2 + 1").outcomes) == 1
 
 
 def flexible(rows: Any) -> list[tuple[int, int | None, int | None, int | None]]:
@@ -162,7 +165,7 @@ def flexible(rows: Any) -> list[tuple[int, int | None, int | None, int | None]]:
 
 
 def test_the_tolerance_of_flexible_quorums() -> None:
-    tolerance = check_quorum_rule(election_rule="n - n // 4", commit_rule="n // 4 + 1").tolerance
+    tolerance = check_quorum_rule(fixed_members=True, election_rule="n - n // 4", commit_rule="n // 4 + 1").tolerance
     assert tolerance is not None
     assert flexible(tolerance.rows[3:5]) == [(4, 1, 2, 1), (5, 1, 3, 1)]
 
@@ -227,7 +230,7 @@ def test_functions_are_rules() -> None:
     assert check_quorum_rule(majority).verdict == "proved"
     assert check_quorum_rule(half).verdict == "refuted"
     assert check_quorum_rule(half).election == "half(n)"
-    both = check_quorum_rule(election_rule=lambda n: n, commit_rule=lambda n: 1)
+    both = check_quorum_rule(fixed_members=True, election_rule=lambda n: n, commit_rule=lambda n: 1)
     assert (both.verdict, both.same_rule) == ("proved", False)
 
 
@@ -291,7 +294,7 @@ def test_verdicts_are_those_of_trying_all_sets(rule: str) -> None:
 
 @given(election=LINEAR_RULES, commit=LINEAR_RULES)
 def test_verdicts_on_two_rules_are_those_of_trying_all_sets(election: str, commit: str) -> None:
-    result = check_quorum_rule(election_rule=election, commit_rule=commit)
+    result = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
     assert result.verdict != "inconclusive"
     compare(result, election, commit)
 
@@ -330,3 +333,24 @@ def test_tolerance_is_that_of_trying_all_failures(rule: str, servers: int) -> No
         )
     ]
     assert row.survives == max(survived, default=None)
+
+
+def test_committing_with_half_is_safe_only_with_fixed_members() -> None:
+    assert check_quorum_rule(commit_rule="(n+1)//2", fixed_members=True).verdict == "proved"
+    assert check_quorum_rule(commit_rule="(n+1)//2").counterexample == DisjointQuorums(
+        1, range(1), range(1, 2), added=1
+    )
+    late = check_quorum_rule(commit_rule="n // 2 if n == 5000 else n // 2 + 1").counterexample
+    assert late == DisjointQuorums(4999, range(2500), range(2500, 5000), added=1)
+
+
+def test_disjoint_quorums_around_a_change_are_those_of_all_sets() -> None:
+    rules = {size: sizes_of(str(size)) for size in range(-1, 7)}
+    for servers, a, b in product(range(1, 5), rules, rules):
+        wanted = Requirement("", "", "", rules[a], rules[b], added=1)
+        pairs = product(sets_of_at_least(a, servers), sets_of_at_least(b, servers + 1))
+        exists = any(not one & other for one, other in pairs)
+        assert (wanted.disjoint_quorums(servers) is not None) == exists
+        assert (
+            z3.is_true(z3.simplify(z3.substitute(wanted.may_be_disjoint, (z3.Int("n"), z3.IntVal(servers))))) == exists
+        )

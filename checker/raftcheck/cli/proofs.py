@@ -91,6 +91,7 @@ def report_of_rule(result: RuleResult) -> ProofReport:
         rule={"election": result.election, "commit": result.commit},
         counterexample=result.counterexample and quorums_document(result.counterexample),
         counterexample_without_empty_quorums=result.without_empty and quorums_document(result.without_empty),
+        fixed_members=result.fixed_members,
         checked_up_to=result.checked_up_to,
         progress={"clusters": progress.sizes, "without_quorum": progress.without, "always_from": progress.from_on},
         tolerance=tolerance,
@@ -124,6 +125,8 @@ def headline_of_rule(result: RuleResult) -> str:
         return f"INCONCLUSIVE: {rule} overlap for n <= {result.checked_up_to:,}; beyond that, Z3 does not know."
     if result.verdict == "vacuous":
         return f"VACUOUS: {rule} overlap, but only because no cluster has one: it is safe, but useless."
+    if result.fixed_members:
+        return f"PROVED for fixed members only: {rule} overlap in clusters of every size n."
     return f"PROVED: {rule} overlap as Raft needs it, in clusters of every size n."
 
 
@@ -149,7 +152,7 @@ def tolerance_table(tolerance: Tolerance, same_rule: bool) -> Table:
 
 def quorums_document(pair: DisjointQuorums) -> dict[str, Any]:
     sets = {"first": names(pair.first), "second": names(pair.second)}
-    return {"servers": pair.servers, **sets, "text": pair.in_words()}
+    return {"servers": pair.servers, "added": pair.added, **sets, "text": pair.in_words()}
 
 
 def names(servers: Sequence[int]) -> list[str] | None:
@@ -200,7 +203,7 @@ def headline_of_weights(result: WeightsResult) -> str:
         return f"REFUTED: {cluster}, quorums need not overlap: {first} and {second} are disjoint."
     if result.verdict == "vacuous":
         return f"VACUOUS: {cluster}, all servers together have less weight than a quorum: safe, but useless."
-    return f"PROVED: {cluster}, quorums overlap as Raft needs it. This proves nothing about other clusters."
+    return f"PROVED: {cluster}, quorums overlap. This proves nothing about other clusters or changes of members."
 
 
 def quorums_line(kind: str, quorums: HeavyQuorums, total: int) -> str:

@@ -36,6 +36,7 @@ def prove(
             "W,W,...",
         ),
     ] = None,
+    fixed_members: Annotated[bool, typer.Option("--fixed-members", help="Assume that members never change.")] = False,
     cold: Annotated[bool, typer.Option("--cold", help="Search for every proof; use no stored ones.")] = False,
     certificate: Annotated[
         Path | None, o.option("File with stored proofs, instead of those of this version.", "FILE")
@@ -57,7 +58,8 @@ def prove(
     A rule is arithmetic in n, the number of servers: + - * // % parentheses, whole numbers, min, max, and
     'a if n > 3 else b'. It is proved for every n >= 1, or refuted by two disjoint quorums in the smallest such cluster.
     With different rules for elections and commits, any two election quorums must overlap (a term has one leader), and
-    any election quorum with any commit quorum (a new leader has all committed entries).
+    any election quorum with any commit quorum (a new leader has all committed entries). Without --fixed-members, they
+    must also overlap between n and n + 1 servers.
 
     Exit codes: 0 proved, 1 refuted, 2 invalid arguments, 3 Z3 gave up, 4 safe only because there never is a quorum.
 
@@ -67,7 +69,7 @@ def prove(
       raftproof prove raft --cold
       raftproof prove quorum
       raftproof prove quorum --rule "(2*n)//3 + 1"
-      raftproof prove quorum --election-rule "n - n // 4" --commit-rule "n // 4 + 1"
+      raftproof prove quorum --election-rule "n - n // 4" --commit-rule "n // 4 + 1" --fixed-members
       raftproof prove quorum --weights 3,1,1,1
     """
     if what not in SUBJECTS:
@@ -85,7 +87,10 @@ def prove(
         found = check_weights(o.weights(weights), rule, election_rule=election_rule, commit_rule=commit_rule)
         report = report_of_weights(found)
     elif given:
-        report = report_of_rule(check_quorum_rule(rule, election_rule=election_rule, commit_rule=commit_rule))
+        result = check_quorum_rule(
+            rule, election_rule=election_rule, commit_rule=commit_rule, fixed_members=fixed_members
+        )
+        report = report_of_rule(result)
     else:
         outcomes = [] if what == "raft" else [*prove_quorums()]
         if what != "quorum":
