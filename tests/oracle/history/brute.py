@@ -37,3 +37,12 @@ def is_legal(model: Model, order: Sequence[ClientCall]) -> bool:
             return False
         state = after
     return True
+
+
+def answer_without_violation(calls: Sequence[ClientCall]) -> str:
+    """Return the answer for a legal history: it is only accepted if a response has shown the state."""
+    asking = ("read", "get", "dequeue", "acquire")
+    has_evidence = any(
+        call.completed and (call.result is not None or call.operation.function in asking) for call in calls
+    )
+    return "accept" if has_evidence else "undecided"

@@ -73,7 +73,7 @@ def test_reads_that_may_be_stale_are_never_counted_as_checked() -> None:
     judgement = judge("etcd-serializable-read-is-not-judged.jsonl")
     assert judgement.checked == 3
     assert judgement.details["operations"] == 4
-    assert judgement.details["NOT judged: reads that may be stale by contract"] == 1
+    assert judgement.details["NOT in the linearization: reads that may be stale"] == 1
 
 
 def test_failed_operations_are_counted() -> None:

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from raftcheck.oracle.history import ClientCall, HistoryJudgement, Model, judge_history
 from raftcheck.oracle.history.events import UNKNOWN, ClientEvent, cut, forgotten
 from tests.conftest import cases
-from tests.oracle.history.brute import is_legal, is_linearizable
+from tests.oracle.history.brute import answer_without_violation, is_legal, is_linearizable
 from tests.oracle.history.simulated import WORLDS, calls_of, faulty, simulated
 
 SEEDS = st.integers(0, 2**32 - 1)
@@ -26,8 +26,8 @@ def test_what_a_correct_store_shows_is_accepted(
     world = WORLDS[name]
     events = simulated(world, Random(seed), operations, processes, crashes)
     judgement = judge_history(events, model=world.model)
-    assert judgement.answer == "accept"
-    assert judgement.checked == len(judgement.history.calls)
+    assert judgement.answer == answer_without_violation(judgement.history.calls)
+    assert judgement.checked == (len(judgement.history.calls) if judgement.is_accepted else 0)
     for part, found in judgement.parts:
         require_linearization(judgement.model, part.calls, found.order)
 
@@ -50,7 +50,7 @@ def test_the_verdict_is_that_of_trying_everything(name: str, seed: int, operatio
     events = faulty(world, random, operations, processes)
     judgement = judge_history(events, model=world.model)
     expected = is_linearizable_by_keys(world.model, calls_of(events))
-    assert judgement.answer == ("accept" if expected else "reject")
+    assert judgement.answer == (answer_without_violation(calls_of(events)) if expected else "reject")
 
 
 def is_linearizable_by_keys(model: Model, calls: list[ClientCall]) -> bool:

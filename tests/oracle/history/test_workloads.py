@@ -15,7 +15,7 @@ from raftcheck.oracle.history import UNKNOWN, ClientCall, ClientEvent, judge_his
 from raftcheck.oracle.history.transactions import ISOLATION_LEVELS
 from raftcheck.oracle.history.values import from_hashable, to_hashable
 from tests.conftest import cases
-from tests.oracle.history.brute import orders
+from tests.oracle.history.brute import answer_without_violation, orders
 
 REFUSED = object()
 TRANSACTIONS = ("list-append", "rw-register")
@@ -142,8 +142,7 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
         is_allowed = is_linearizable(model, calls)
-    is_empty = not any(call.completed or model not in TRANSACTIONS for call in calls)
-    assert judgement.answer == ("undecided" if is_empty else "accept" if is_allowed else "reject"), str(judgement)
+    assert judgement.answer == (answer_without_violation(calls) if is_allowed else "reject"), str(judgement)
     return judgement.answer
 
 

@@ -12,7 +12,7 @@ from functools import lru_cache
 from io import BytesIO
 from typing import Any
 
-from raftcheck.oracle.history.values import Name, distinct, to_hashable
+from raftcheck.oracle.history.values import Name, distinct, number_of, to_hashable
 from raftcheck.oracle.judgement import UnreadableError
 from raftcheck.oracle.lines import Lines
 
@@ -142,6 +142,8 @@ class EdnReader:
         keys = [to_hashable(item) for item in (items if opening == "#{" else items[::2])]
         if len(set(map(distinct, keys))) < len(keys):
             raise self._lines.error("a map or set has a duplicate key")
+        if len(set(keys)) < len(keys):
+            raise self._lines.error("unsupported map or set: its keys differ only as true and 1, or false and 0")
         if opening == "#{":
             return frozenset(keys)
         if len(items) % 2:
@@ -156,7 +158,7 @@ class EdnReader:
         if INTEGER.fullmatch(text):
             return int(text.rstrip("N"))
         if DECIMAL.fullmatch(text):
-            return float(text.rstrip("M"))
+            return number_of(text.rstrip("M"), may_be_double=not text.endswith("M"))
         if RATIO.fullmatch(text):
             return Fraction(text)
         if (text[0].isdigit() and not text.startswith("0x")) or text == ":":

@@ -18,13 +18,14 @@ A *record* is {"value": ..., "version": ..., "create_revision": ..., "mod_revisi
 import operator
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from math import inf
 from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientHistory, Operation
-from raftcheck.oracle.history.models import Model, State
+from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftcheck.oracle.history.models import Anomaly, Model, State
 from raftcheck.oracle.history.values import Items, ResultAtRevision, from_hashable, text_of
 from raftspec import keyvalue as spec
 
@@ -117,6 +118,23 @@ class Etcd(Model):
         if not fitted.together and any(call.operation.function == "list" for call in history.calls):
             fitted.together = "keys are listed, which reads all of them"
         return fitted
+
+    def stale_anomalies(self, history: ClientHistory) -> Iterator[Anomaly]:
+        """Each record of a serializable read is initial, or was written before the response and its revision."""
+        if not history.stale:
+            return
+        initial = {(key, record.document) for key, record in self._initial.records} if self._initial else set()
+        writers: dict[tuple[spec.Key, spec.Document], list[ClientCall]] = {}
+        for call in history.calls:
+            request = request_of(call.operation)
+            for wanted in (*request.success, *request.failure):
+                if isinstance(wanted, spec.Put | spec.CompareAndSet):
+                    writers.setdefault((wanted.key, wanted.document), []).append(call)
+        for read in history.stale:
+            for key, record in records_read(read):
+                candidates = writers.get((key, record.value), ())
+                if (key, record.value) not in initial and not any(may_see(read, record, each) for each in candidates):
+                    yield Anomaly("unexpected", f"no earlier write explains the record of {text_of(key)}", (read,))
 
     def _store_of(self, initial: Any) -> EtcdStore:
         store: InitialStore = converted(initial, InitialStore)
@@ -358,6 +376,23 @@ def matches(wanted: spec.Operation, answer: spec.Result, before: Mapping[spec.Ke
         and getattr(recorded, "deleted", UNSET) in (UNSET, answer.succeeded)
         and (recorded.previous is UNSET or record_matches(before.get(wanted.key), recorded.previous))
     )
+
+
+def records_read(read: ClientCall) -> list[tuple[Any, RecordResult]]:
+    """Return the keys and records in the result of a get or a list."""
+    result = read.result.result if isinstance(read.result, ResultAtRevision) else read.result
+    if result in (None, UNKNOWN):
+        return []
+    found = converted(result, RESULTS[read.operation.function])
+    return [(each.key, each) for each in found] if read.operation.function == "list" else [(read.operation.key, found)]
+
+
+def may_see(read: ClientCall, record: RecordResult, write: ClientCall) -> bool:
+    """Return whether the times and the recorded revisions allow that a record comes from a write of its value."""
+    read_at = read.result.revision if isinstance(read.result, ResultAtRevision) else inf
+    written_at = write.result.revision if isinstance(write.result, ResultAtRevision) else record.mod_revision
+    is_in_time = write.invoked < (read.completed or 0) and (written_at is UNSET or written_at <= read_at)
+    return is_in_time and record.mod_revision in (UNSET, written_at)
 
 
 def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 from typing import Any, Literal
 
-from raftcheck.oracle.history.values import same, short_text, text_of
+from raftcheck.oracle.history.values import name_of, same, short_text, text_of
 from raftcheck.oracle.judgement import UnreadableError
 
 EventType = Literal["invoke", "ok", "fail", "info"]
@@ -87,6 +87,11 @@ class ClientCall:
         return str(self.operation) if is_silent else f"{self.operation} -> {short_text(self.result)}"
 
 
+def found_empty(kind: str | None, function: str, *reasons: Any) -> bool:
+    """Return whether a failure is really a result: Jepsen's clients let a dequeue fail if the queue is empty."""
+    return (kind, function) == ("fail", "dequeue") and any(name_of(each) in ("empty", "exhausted") for each in reasons)
+
+
 def process_text(process: Hashable) -> str:
     return process if isinstance(process, str) else text_of(process)
 
@@ -95,7 +100,7 @@ def process_text(process: Hashable) -> str:
 class ClientHistory:
     """All operations of a history.
 
-    `calls` may have taken effect, `failed` have not, and `stale` are not judged because they may return old data.
+    `calls` may have taken effect, `failed` have not, and `stale` are reads that may return old data.
     `unfinished` counts the operations without a completion, `notes` other events. `initial` is the initial value of the
     store in the form of its model, if it is known.
     """

@@ -23,8 +23,8 @@ from itertools import count
 from typing import Any, get_args
 
 from raftcheck.oracle.history.edn import EdnReader, edn_value
-from raftcheck.oracle.history.events import SILENT, ClientEvent, ClientHistory, EventType
-from raftcheck.oracle.history.values import name_of, short_text, text_of, to_hashable
+from raftcheck.oracle.history.events import SILENT, ClientEvent, ClientHistory, EventType, found_empty
+from raftcheck.oracle.history.values import name_of, number_of, short_text, text_of, to_hashable
 from raftcheck.oracle.lines import Lines
 
 REGISTER_LINE = re.compile(
@@ -91,7 +91,7 @@ def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
     """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
 
     def items() -> Iterator[tuple[int, Any]]:
-        text, decoder, gap = "\n".join(lines).rstrip(), json.JSONDecoder(), re.compile(r"[^\s,]")
+        text, decoder, gap = "\n".join(lines).rstrip(), json.JSONDecoder(parse_float=number_of), re.compile(r"[^\s,]")
         line, start = skipped + 1, 0
         end = text.index("[") + 1 if text.lstrip().startswith("[") and text.endswith("]") else 0
         text = text[:-1] if end else text
@@ -132,7 +132,8 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(str(error)) from error
             if len(columns) < 4:
                 raise lines.error(f"the event has no value: {shortened(line)}")
-            yield lines.number, dict(zip(("process", "type", "f", "value"), columns, strict=False))
+            reason = found[1].split()[-1].removeprefix(":")  # it is not always EDN
+            yield lines.number, dict(zip(("process", "type", "f", "value"), columns, strict=False), error=reason)
 
     return events_of(lines, history, items())
 
@@ -197,7 +198,10 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
         raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)
     if function == "cas" and isinstance(value, tuple) and len(value) == 3:
         value = value[0], value[1:]
-    return ClientEvent(kind, process, function, fields.get("key"), value, line=line)  # type: ignore[arg-type]
+    if found_empty(kind, function, value, fields.get("error")):
+        kind = "ok"
+        value = None
+    return ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
 
 
 def is_pair(value: Any) -> bool:
@@ -233,7 +237,7 @@ def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
             raise lines.error(f"no model supports {asked}: the value of a {event.function} must be nil", event.line)
         event.value, event.result = None, event.value if event.type == "ok" else None
     elif event.type == "ok" and event.function == "cas":
-        event.result = True
+        event.result = True if event.result is None else event.result
     elif event.type in ("fail", "info"):
         event.value = None
     return event

@@ -12,8 +12,8 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientEvent, ClientHistory
-from raftcheck.oracle.history.values import ResultAtRevision, from_hashable, to_hashable
+from raftcheck.oracle.history.events import UNKNOWN, ClientEvent, ClientHistory, found_empty
+from raftcheck.oracle.history.values import ResultAtRevision, from_hashable, number_of, to_hashable
 from raftcheck.oracle.lines import Lines
 
 READS = frozenset({"read", "get", "list"})
@@ -37,7 +37,7 @@ class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     revision: Annotated[int | None, Meta(description="For ok: the store's revision in the response.")] = None
     serializable: Annotated[bool, Meta(description="For the invocation of a read that may return old data.")] = False
     time: Annotated[float | None, Meta(description="The time in any unit; it must not decrease.")] = None
-    error: Annotated[Any, Meta(description="The reason for fail or info; it is ignored.")] = None
+    error: Annotated[Any, Meta(description="The reason for fail or info; only a dequeue uses it.")] = None
 
 
 class JsonHeader(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -47,8 +47,9 @@ class JsonHeader(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     initial: Annotated[Any, Meta(description="The initial value in the form of the model; by default none.")] = None
 
 
-EVENT = msgspec.json.Decoder(JsonEvent)
-HEADER = msgspec.json.Decoder(JsonHeader)
+EVENT = msgspec.json.Decoder(JsonEvent, float_hook=number_of)
+HEADER = msgspec.json.Decoder(JsonHeader, float_hook=number_of)
+VALUE = msgspec.json.Decoder(float_hook=number_of)
 
 
 def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
@@ -73,7 +74,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(f"the time goes back from {latest:g} to {read.time:g}: sort the events by time")
             latest = read.time
         yield ClientEvent(
-            read.type,
+            "ok" if found_empty(read.type, read.f, read.error) else read.type,
             read.process,
             read.f,
             key=read.key,
@@ -101,13 +102,13 @@ def fault_of(read: JsonEvent) -> str:
 def json_value(text: str) -> Hashable:
     """Parse a value in JSON. Raises ValueError if it is invalid."""
     try:
-        return to_hashable(msgspec.json.decode(text))
+        return to_hashable(VALUE.decode(text))
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise ValueError(str(error)) from error
 
 
 def json_text(value: Hashable) -> str:
-    return msgspec.json.encode(from_hashable(value)).decode()
+    return msgspec.json.Encoder(decimal_format="number").encode(from_hashable(value)).decode()
 
 
 def event_line(event: JsonEvent) -> bytes:

@@ -4,6 +4,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -122,6 +123,8 @@ def judge_history(
     judgement = with_anomaly(judgement, parts, watch, max_configurations)
     if judgement.is_accepted and model.needs_search and consistency == LINEARIZABLE:
         judgement = with_search(judgement, parts, watch, max_configurations, FORMATS[form].text, shrink)
+    if judgement.is_accepted and (why := model.lacks_evidence(history.calls, consistency)):
+        judgement = replace(judgement, checked=0, why=why)
     return replace(judgement, details=dict(details(judgement)), seconds=time.monotonic() - start)
 
 
@@ -198,19 +201,16 @@ def with_anomaly(
         if steps % 1024 < more:
             watch.require_within_limits(steps, 0, 0, judgement.checked)
 
+    of_parts = (judgement.model.anomalies(part.calls, judgement.consistency, count) for part in parts)
     try:
-        for part in parts:
-            for anomaly in judgement.model.anomalies(part.calls, judgement.consistency, count):
+        for anomalies in chain(of_parts, [judgement.model.stale_anomalies(judgement.history)]):
+            for anomaly in anomalies:
                 call = max(anomaly.calls, key=lambda call: call.completed or 0)
                 where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
                 rejection = Rejection(where, call_line(call), judgement.consistency, anomaly.reason)
                 return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
     except LimitError as limit:
         return replace(judgement, checked=0, why=f"stopped at {limit}")
-    if judgement.consistency != LINEARIZABLE and all(
-        call.result in (None, UNKNOWN) for call in judgement.history.calls
-    ):
-        return replace(judgement, checked=0, why="the history has no completed read or transaction")
     return judgement
 
 
@@ -295,7 +295,7 @@ def details(judgement: HistoryJudgement) -> Iterator[tuple[str, Any]]:
     yield "unknown outcome", f"{sum(call.completed is None for call in history.calls)}{at_the_end}"
     yield "failed (no effect)", len(history.failed)
     if history.stale:
-        yield "NOT judged: reads that may be stale by contract", len(history.stale)
+        yield "NOT in the linearization: reads that may be stale", len(history.stale)
     yield from history.notes.items()
     undecided = sum(found.linearizable is None for _, found in judged)
     if undecided and explanation:

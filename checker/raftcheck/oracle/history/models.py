@@ -5,7 +5,7 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from copy import copy
 from typing import Any, ClassVar, NamedTuple
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
+from raftcheck.oracle.history.events import SILENT, UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
 from raftcheck.oracle.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
 
 State = Hashable
@@ -77,6 +77,19 @@ class Model:
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Yield violations that need no search for a linearization. Only the first one is taken."""
+        return iter(())
+
+    def lacks_evidence(self, calls: Sequence[ClientCall], consistency: str) -> str:
+        """Return why a history without a violation is undecided: a store that loses all data could have it, too."""
+        is_answered = any(call.completed is not None and self.observes(call) for call in calls)
+        return "" if is_answered else "no completed operation shows the state of the store"
+
+    def observes(self, call: ClientCall) -> bool:
+        """Return whether the outcome of a completed operation depends on the state."""
+        return call.result is not None or call.operation.function not in SILENT - {"acquire"}
+
+    def stale_anomalies(self, history: ClientHistory) -> Iterator[Anomaly]:
+        """Yield violations by reads that may return old data, but no other data."""
         return iter(())
 
     def check(self, operation: Operation, result: Any) -> None:

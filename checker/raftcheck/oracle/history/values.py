@@ -6,6 +6,7 @@ Numbers, strings and None stay as they are. Lists become tuples, mappings `Items
 import json
 from collections.abc import Hashable, Mapping
 from dataclasses import dataclass
+from decimal import Decimal, InvalidOperation
 from functools import partial
 from typing import Any
 
@@ -45,6 +46,20 @@ SCALARS = frozenset({int, str, float, type(None), Name})
 
 MAX_LEVELS = 100
 """Values may be nested this deeply."""
+
+
+def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
+    """Return a number with a fraction or an exponent: a float, unless that would lose digits. Raises ValueError.
+
+    If it `may_be_double`, the 17 digits with which C prints a double are that double: 0.10000000000000001 is 0.1.
+    """
+    try:
+        exact = Decimal(text)
+    except InvalidOperation:
+        raise ValueError(f"the number {text[:40]} is out of range") from None
+    rounded = float(text)
+    is_same = exact == Decimal(repr(rounded)) or (may_be_double and exact == Decimal(f"{rounded:.17g}"))
+    return rounded if is_same else exact
 
 
 def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:

@@ -15,6 +15,9 @@ from raftcheck.oracle.history.values import Items, distinct, name_of, same, shor
 MAX_COMPARED = 32
 """Elements at the end of a queue that a new one is compared with."""
 
+FREE_INTERVALS = 100
+"""Intervals of sums that do not count for the limit of a search: it stops exponential work, not long histories."""
+
 
 def require(is_valid: object, expected: str, value: Any) -> None:
     if not is_valid and value is not UNKNOWN:
@@ -62,7 +65,7 @@ class Workload(Model):
         return type(self)(value)
 
     def assumptions(self) -> tuple[str, ...]:
-        first = "the balances of its first read" if self.first is None else short_text(self.first)
+        first = "any balances that explain its first read" if self.first is None else short_text(self.first)
         return (f"the {self.name} begins with {first}",)
 
 
@@ -83,19 +86,47 @@ class Counter(Workload):
         require(operation.function == "read" or result is None, "no result of add", result)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """A read is between the least and the greatest sum that is possible while it is open."""
+        """A read has all additions that completed before it, and some of the others that began before its end."""
         events = {at: call for call in calls for at in (call.invoked, call.completed) if at is not None}
-        begun, done, done_before = [0, 0], [0, 0], {}  # sums of the negative and of the positive numbers
+        completed = self.first
+        unknown = [(0, 0)]  # the sums of the additions that never complete
+        running: dict[int, int] = {}  # the other open additions by number
+        reads: dict[int, tuple[int, list[int]]] = {}  # for each open read: the sum before it, and concurrent additions
         for at, call in sorted(events.items()):
-            if call.operation.function == "add":
-                (begun if at == call.invoked else done)[call.operation.value > 0] += call.operation.value
+            amount = call.operation.value
+            if call.completed is None:
+                unknown = with_optional(unknown, [amount] if call.operation.function == "add" else [], count)
+            elif call.operation.function == "add" and at == call.invoked:
+                running[call.number] = amount
+                for _, concurrent in reads.values():
+                    concurrent.append(amount)
+            elif call.operation.function == "add":
+                completed += running.pop(call.number)
             elif at == call.invoked:
-                done_before[call.number] = tuple(done)
+                reads[call.number] = completed, list(running.values())
             else:
-                negative, positive = done_before.pop(call.number)
-                least, most = self.first + positive + begun[0], self.first + negative + begun[1]
+                before, concurrent = reads.pop(call.number)
+                sums = [(before + low, before + high) for low, high in with_optional(unknown, concurrent, count)]
+                least = min(low for low, _ in sums)
+                most = max(high for _, high in sums)
                 if not least <= call.result <= most:
                     yield Anomaly("out-of-bounds", f"the additions allow only {least} to {most}", (call,))
+                elif not any(low <= call.result <= high for low, high in sums):
+                    yield Anomaly("unexpected", f"no choice of the open additions gives {call.result}", (call,))
+
+
+def with_optional(sums: list[tuple[int, int]], amounts: Sequence[int], count: StepCounter) -> list[tuple[int, int]]:
+    """Return the sums after adding any of the amounts. Sums are sorted intervals, which merge for small amounts."""
+    for amount in amounts:
+        count(max(0, len(sums) - FREE_INTERVALS))
+        merged: list[tuple[int, int]] = []
+        for low, high in sorted(sums + [(low + amount, high + amount) for low, high in sums]):
+            if merged and low <= merged[-1][1] + 1:
+                low, earlier_high = merged.pop()
+                high = max(high, earlier_high)
+            merged.append((low, high))
+        sums = merged
+    return sums
 
 
 class Queue(Workload):
@@ -137,6 +168,14 @@ class Queue(Workload):
             require(operation.value is not None, "an element", None)
         elif operation.function != "dequeue":
             require(isinstance(result, tuple), "a list", result)
+
+    def lacks_evidence(self, calls: Sequence[ClientCall], consistency: str) -> str:
+        missing = Multiset((call.operation.key, distinct(call.operation.value)) for call in answered(calls, "enqueue"))
+        missing -= Multiset((call.operation.key, distinct(value)) for call, _, value in taken_in(calls))
+        drained = {call.operation.key for call in calls if call.operation.function == "drain" and not call.completed}
+        if consistency == INVARIANTS and any(key in drained for key, _ in missing):
+            return "elements are never taken: they are lost, or a drain of unknown outcome has them"
+        return super().lacks_evidence(calls, consistency)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """No element is taken more often than it was enqueued. Elements from before an empty queue are taken."""
@@ -250,7 +289,8 @@ def missed(first: Any, later: Sequence[Any], name: str, shown_by: Sequence[Any] 
 class Bank(Workload):
     """Accounts with `transfer` {:from :to :amount} and `read`, which returns all balances.
 
-    A state has the balances that are not 0, and whether they are known.
+    A state has the balances that are not 0, and whether they are known. Before the first read, they are the least
+    ones that the transfers allow.
     """
 
     name = "bank"
@@ -262,13 +302,14 @@ class Bank(Workload):
 
     def step(self, state: Any, operation: Operation, result: Any) -> State | None:
         if operation.function == "read":
-            read = state if result is UNKNOWN else bank_state(balances(result), is_known=True)
-            return read if read == state or not state[1] else None
+            read: Any = state if result is UNKNOWN else bank_state(balances(result), is_known=True)
+            is_possible = read == state if state[1] else Multiset(dict(state[0])) <= +Multiset(dict(read[0]))
+            return read if is_possible else None
         accounts, transfer = Multiset(dict(state[0])), balances(operation.value)
         accounts[account_name(transfer["from"])] -= transfer["amount"]
         accounts[account_name(transfer["to"])] += transfer["amount"]
         if not state[1]:
-            return state  # type: ignore[no-any-return]
+            return bank_state({} if self.allows_overdraft else +accounts, is_known=False)
         return bank_state(accounts, is_known=True) if self.allows_overdraft or min(accounts.values()) >= 0 else None
 
     def is_read(self, operation: Operation, result: Any) -> bool:
