@@ -186,7 +186,7 @@ class Dialer:
 
 
 def valid_urls(member: Member) -> tuple[str, ...]:
-    """Return the valid peer URLs of a member. A faulty server can add one without any; that must stop nobody."""
+    """Return the valid peer URLs of a member. Others are ignored, because a faulty server can add them."""
     valid = []
     for text in dict.fromkeys(member.peer_urls):
         with suppress(ConfigurationError):

@@ -77,7 +77,7 @@ class NetworkedProcess(ProcessLoop):
             await asyncio.sleep(RETRANSMISSION_S)
         listener = self.network.listeners.get((host, port))
         if listener is None or listener.process.is_killed or self.is_killed:
-            raise ConnectionRefusedError(f"nobody listens at {host}:{port}")
+            raise ConnectionRefusedError(f"no server listens at {host}:{port}")
         near = VirtualSocket(self)
         near.peer = VirtualSocket(listener.process)
         near.peer.peer = near

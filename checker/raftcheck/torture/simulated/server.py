@@ -150,7 +150,7 @@ class VirtualServer:
 
     def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         error = context.get("exception")
-        if error and not isinstance(error, RequestError | DiskError):  # these are results that nobody has waited for
+        if error and not isinstance(error, RequestError | DiskError):  # these are results of abandoned calls
             self._end(process, error)
 
     def _end(self, process: asyncio.AbstractEventLoop, error: BaseException | None) -> None:
