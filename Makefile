@@ -1,4 +1,4 @@
-# make run    install and explore every behaviour of a three-server cluster
+# make run    install, and explore every behaviour of a suite of small clusters
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests, with all their cases: real clusters, real etcd, other implementations
 # make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
@@ -17,9 +17,8 @@ PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
 
 .PHONY: run install test thorough kubernetes lint lint-pages bench docs proto clean
 
-# Merging mode needs no compiled code, so a new machine has its first verdict sooner.
 run: install
-	$(BIN)/raftproof check --mode merging
+	$(BIN)/raftproof check
 
 install: $(VENV)/installed
 

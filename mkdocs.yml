@@ -70,6 +70,7 @@ nav:
       - Test servers under faults: torture.md
   - Reference:
       - Commands: commands.md
+      - What check checks: suite.md
       - Python API: python.md
       - Histories: histories.md
       - Traces: traces.md

@@ -73,7 +73,7 @@ def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bound
 
 @pytest.mark.thorough(but=["count-old-votes", "match-goes-back", "append-behind-snapshot"])
 @pytest.mark.parametrize(
-    "name", [name for name, mutant in MUTANTS.items() if mutant.violates not in (None, "Availability")]
+    "name", [name for name, mutant in MUTANTS.items() if mutant.violates not in (None, "Availability", "Progress")]
 )
 def test_no_harmful_mutant_holds(name: str) -> None:
     mutant = MUTANTS[name]

@@ -96,7 +96,7 @@ def test_violated(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 def test_inconclusive(capsys: pytest.CaptureFixture[str]) -> None:
-    code, out, _ = run(["check", "--max-states", "50"], capsys)
+    code, out, _ = run(["check", "--servers", "3", "--max-states", "50"], capsys)
     assert code == 3
     assert out.startswith("INCONCLUSIVE")
     assert "limit     max_states=50" in out
@@ -236,7 +236,8 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         ([*EXACT, "--graph", "x.svg"], "--graph x.svg: the name has to end in one of .graphml, .dot, .gv"),
         ([*EXACT, "--graph", "dot"], "--graph dot: the name has to end in one of"),
-        (["check", "--graph", "x.dot"], "--graph needs --mode exact, which visits every state and transition; this is"),
+        ([*EXACT[:-2], "--graph", "x.dot"], "--graph needs --mode exact, which visits every state and transition"),
+        (["check", "--graph", "x.dot"], "--graph is for one exploration, not for the suite"),
         ([*EXACT[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
         ([*EXACT, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),
         ([*EXACT, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
@@ -595,7 +596,9 @@ NUMBERS = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("command", [["check", "--max-states", "1"], ["simulate", "--steps", "2", "--walks", "1"]])
+@pytest.mark.parametrize(
+    "command", [["check", "--terms", "2", "--max-states", "1"], ["simulate", "--steps", "2", "--walks", "1"]]
+)
 def test_every_number_is_the_bound_of_its_name(command: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     options = [text for name, number in NUMBERS.items() for text in (f"--{name.replace('_', '-')}", str(number))]
     _, out, _ = run([*command, *options, "--json", "-"], capsys)

@@ -41,8 +41,8 @@ COUNTS: list[tuple[Bounds, int, int, int, int, int]] = [
     (Bounds(servers=3, terms=1, entries=0, compactions=1, heartbeats=1), 2_663, 6_696, 1_643, 285, 1_658),
     (Bounds(servers=3, terms=1, entries=0, compactions=1, transfers=1), 3_533, 9_426, 1_643, 285, 1_658),
     (Bounds(servers=3, terms=1, entries=0, transfers=1, quorum_timeouts=1), 1_943, 5_094, 983, 251, 983),
-    (Bounds(servers=2, terms=1, entries=0, pre_vote=True), 131, 228, 21, 12, 21),
-    (Bounds(servers=2, terms=1, entries=0, changes=1, spares=1), 84, 148, 76, 43, 84),
+    (Bounds(servers=2, terms=1, entries=0, pre_vote=True), 524, 2_896, 84, 45, 84),
+    (Bounds(servers=2, terms=1, entries=0, changes=1, spares=1), 116, 206, 96, 59, 116),
     (Bounds(servers=2, terms=2, entries=0, changes=1), 746, 1_762, 159, 117, 231),
 ]
 """A change of these numbers is a change of the implementation's behaviour: look at it before you write it here."""

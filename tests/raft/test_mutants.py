@@ -28,6 +28,7 @@ VIOLATED_BY = {mutant.violates: mutant.name for mutant in HARMFUL} | {
     "Persist First": "persist-vote-later",
     "Snapshots Only Advance": "install-stale-snapshot",
     "Refines the Specification": "match-goes-back",
+    "Snapshots Match Their Entries": "snapshot-has-uncommitted-members",
 }
 """For every safety property a mutant that violates it."""
 
@@ -67,7 +68,7 @@ SHORTEST = {
     "read-without-confirming": 12,
     "change-while-pending": 10,
     "change-before-own-commit": 18,
-    "count-learners": 11,
+    "count-learners": 13,
     "members-from-file": 13,
     "snapshot-has-uncommitted-members": 13,
     "snapshot-keeps-old-members": 16,
@@ -76,6 +77,23 @@ SHORTEST = {
     "stays-with-dead-leader": 7,
     "commit-scan-stops": 4,
     "learner-refuses-vote": 7,
+    "sticky-server-grants-votes": 11,
+    "every-rejection-backs-up": 10,
+    "snapshot-keeps-conflict": 12,
+    "learner-confirms-leader": 16,
+    "read-locally-without-leader": 6,
+    "followers-apply-garbage": 6,
+    "snapshot-not-restored": 8,
+    "never-reset-timer": 1,
+    "rejection-keeps-timer": 8,
+    "campaigning-leader-sends-heartbeats": 4,
+    "isolated-leader-stays": 4,
+    "unlimited-batch": 4,
+    "reject-behind-snapshot": 10,
+    "learner-read-stays-at-leader": 2,
+    "stickiness-blocks-transfer": 0,
+    "follows-only-its-candidate": 1,
+    "pipeline-undoes-backoff": 4,
 }
 """Exact mode's counterexamples, which are shortest. Covering mode's may be longer by a fifth at most.
 
@@ -85,13 +103,14 @@ Those of change-before-own-commit and snapshot-keeps-old-members are covering mo
 LONG = {
     "compare-index-only", "commit-old-terms", "heartbeat-truncates", "no-consistency-check", "late-heartbeat-confirms",
     "read-without-confirming", "snapshot-drops-suffix", "change-before-own-commit", "members-from-file",
-    "snapshot-has-uncommitted-members", "snapshot-keeps-old-members",
+    "snapshot-has-uncommitted-members", "snapshot-keeps-old-members", "count-learners", "snapshot-keeps-conflict",
+    "learner-confirms-leader",
 }  # fmt: skip
 """Where exact mode visits more than a hundred thousand states."""
 
 SLOW = {
     "change-before-own-commit", "count-learners", "members-from-file", "snapshot-has-uncommitted-members",
-    "snapshot-keeps-old-members",
+    "snapshot-keeps-old-members", "learner-confirms-leader", "snapshot-keeps-conflict",
     "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
     "install-stale-snapshot", "last-term-of-no-entry", "late-heartbeat-confirms", "no-consistency-check",
     "persist-vote-later", "read-before-own-commit", "snapshot-drops-suffix", "step-down-clears-vote", "truncate-always",
@@ -118,7 +137,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     file = tmp_path / "counterexample.json"
     file.write_bytes(msgspec.json.encode(recorded(found, mutant.bounds, mutant.name, "test")))
     assert main(["replay", str(file)]) == 1
-    assert f"{mutant.violates} is violated after {found.length} steps" in capsys.readouterr().out
+    assert f"{mutant.violates} is violated after {found.length} step" in capsys.readouterr().out
     again = replay(load(file))
     assert again.violated == mutant.violates
     assert again.found == found

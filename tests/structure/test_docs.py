@@ -9,13 +9,14 @@ import pytest
 from raftcheck.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
 from raftcheck.prove.safety.induction import theorems as safety_theorems
 from raftcheck.raft import MUTANTS, SAFETY
+from raftcheck.raft.suite import SUITE
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
 
 CLAIMS = (ROOT / "docs" / "claims.md").read_text(encoding="utf-8")
 ROWS = [line.split("|")[1:-1] for line in CLAIMS.splitlines() if line.startswith("| ") and "---" not in line][1:]
 
-COMMANDS = ("with `--forwarding`", "with `raftproof failures`")
+COMMANDS = ("with `raftproof failures`",)
 
 THEOREMS = {theorem.name for theorem in QUORUM_THEOREMS} | {theorem.name for theorem in safety_theorems(RAFT)}
 
@@ -25,7 +26,7 @@ def test_every_claim_points_to_what_exists(row: list[str]) -> None:
     _, implemented, checked, proved, tested = (cell.strip() for cell in row)
     for dotted in re.findall(r"`([\w.]+)`", implemented):
         assert resolves(dotted), dotted
-    names = {claim.name for claim in SAFETY}
+    names = {name for part in SUITE for name in part.claims}
     for name in filter(None, (part.strip() for part in checked.split(","))):
         assert name in names or name in COMMANDS, name
     for name in filter(None, (part.strip() for part in proved.split(","))):
@@ -58,9 +59,16 @@ def test_the_changelog_counts_the_mutants() -> None:
 def test_the_readme_counts_right() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert f"{len(MUTANTS)} changed rules" in text
+    assert f"{len(SAFETY)} safety properties hold in [{len(SUITE)} complete explorations]" in text
     proved = re.search(r"PROVED: all (\d+ theorems)", (ROOT / "docs" / "proof.md").read_text(encoding="utf-8"))
     assert proved is not None
     assert proved[1] in text
+
+
+def test_the_document_of_the_suite_names_every_exploration() -> None:
+    table = (ROOT / "docs" / "suite.md").read_text(encoding="utf-8").split("| Explorations |\n|---|---|\n")[1]
+    names = [name for row in table.split("\n\n")[0].splitlines() for name in row.split("|")[2].strip().split(", ")]
+    assert sorted(names) == sorted(part.name for part in SUITE)
 
 
 def test_the_text_about_the_proof_counts_right() -> None:

@@ -33,7 +33,7 @@ BLOCK = re.compile(
 )
 FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DIFFERS|violated")
 INSTEAD = {
-    "make run": "raftproof check --mode merging",
+    "make run": "raftproof check",
     "make test": "true",  # this is one of its tests
     "source .venv/bin/activate": "true",
 }

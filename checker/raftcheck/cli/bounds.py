@@ -5,6 +5,8 @@ from dataclasses import Field, fields
 from inspect import Parameter, Signature, signature
 from typing import Annotated, Any
 
+import typer
+
 from raftcheck.cli.options import option
 from raftcheck.raft.bounds import Bounds
 
@@ -24,9 +26,11 @@ HELP = {
     "spares": "Additional servers that can join.",
     "forwarding": "Clients ask any server, not only the leader.",
     "learners": "Servers also join as learners, which do not vote.",
-    "pre_vote": "Servers start an election only if they would win it.",
+    "pre_vote": "Servers start an election only if they would win it, and ignore candidates while they hear a leader.",
     "torn_steps": "Crashes also happen between two outputs of a step.",
+    "saved_commits": "Servers may also restart with a commit index that they had before.",
     "batch": "Maximum number of entries in one AppendEntries.",
+    "batch_bytes": "Maximum size of the commands in one AppendEntries. A command has 2 bytes.",
     "network": "lossy-duplicating: messages may be lost, repeated, reordered; unordered; ordered (FIFO).",
     "lossy": "Whether unordered and ordered networks may lose messages.",
 }
@@ -42,10 +46,17 @@ def with_bounds(defaults: Mapping[str, Any], without: Collection[str] = ()) -> C
         *own, _ = signature(command).parameters.values()
         wanted = [field for field in fields(Bounds) if field.name in HELP and field.name not in without]
         options = [parameter(field, defaults.get(field.name, field.default)) for field in wanted]
-        command.__signature__ = Signature([*options, *own])  # type: ignore[attr-defined]
+        by_keyword = [each.replace(kind=Parameter.KEYWORD_ONLY) for each in (*options, *own)]
+        command.__signature__ = Signature(by_keyword)  # type: ignore[attr-defined]
         return command
 
     return add_options
+
+
+def has_bounds(context: typer.Context) -> bool:
+    """Return whether the command line names a bound, even with its default value."""
+    sources = (context.get_parameter_source(field.name) for field in fields(Bounds))
+    return any(source and source.name == "COMMANDLINE" for source in sources)
 
 
 def parameter(field: Field[Any], default: Any) -> Parameter:

@@ -1,7 +1,7 @@
-"""`raftproof check`: explore every behaviour of a small cluster."""
+"""`raftproof check`: explore every behaviour of small clusters."""
 
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import nullcontext
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Annotated, Any
@@ -9,23 +9,25 @@ from typing import Annotated, Any
 import typer
 
 from raftcheck.cli import options as o
-from raftcheck.cli.bounds import with_bounds
+from raftcheck.cli.bounds import has_bounds, with_bounds
 from raftcheck.cli.exits import EXIT_CODES
 from raftcheck.cli.output import progress_on_stderr, require_folder, require_writable, write_file
 from raftcheck.cli.results import LABELS, report
+from raftcheck.cli.suite import explorations_with, print_suite, report_suite
 from raftcheck.explore import MODES, Mode, Progress, Result, TooManyStatesError, state_graph
 from raftcheck.explore.cells import Cell, Division
 from raftcheck.explore.limits import Limits, available_cores, default_memory
 from raftcheck.model import Kind, ModelError, Network, Property, System
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.cells import RaftCheck
-from raftcheck.raft.failures import availability
-from raftcheck.raft.properties import raft_properties
+from raftcheck.raft.coverage import DIFFERS
+from raftcheck.raft.properties import on_request, raft_properties
 from raftcheck.raft.rules import code_of, variant_name, variant_named
+from raftcheck.raft.suite import run_suite
 from raftcheck.raft.system import raft_system
 from raftcheck.report import dot, graphml
 from raftcheck.report.text import counted
-from raftcheck.tasks import LocalTasks, tasks_on
+from raftcheck.tasks import LocalTasks, Tasks, tasks_on
 
 MAX_CELLS = 1_000
 
@@ -36,8 +38,8 @@ ModeOption = Annotated[
     o.option(
         "covering: skip states that allow no more than another state (the default; only for lossy-duplicating "
         "networks). exact: visit every state and find shortest counterexamples (the default for other networks). "
-        "merging: explore similar states together, and use covering if a property may be violated (the default with "
-        "--changes). reference: the simplest algorithm, slow.",
+        "merging: explore similar states together, and use covering if a property may be violated (the default for "
+        "the suite, --changes and --pre-vote). reference: the simplest algorithm, slow.",
         "|".join(MODES),
     ),
 ]
@@ -53,15 +55,17 @@ GraphOption = Annotated[
 
 @with_bounds({"entries": 2, "crashes": 2})
 def check(
+    context: typer.Context,
     candidates: o.CandidatesOption = None,
     cut: Annotated[str | None, o.option("Pairs of servers that cannot reach each other.", "SERVER-SERVER,...")] = None,
     mutant: o.MutantOption = None,
     rules: o.RulesOption = None,
     only: o.OnlyOption = None,
+    list_only: Annotated[bool, o.option("Only list the explorations of the suite.", None, "--list")] = False,
     mode: ModeOption = None,
     symmetry: Annotated[bool, o.option("Explore states that differ only in the servers' names once.")] = True,
     workers: Annotated[
-        int | None, o.option("Number of threads, or of cells at a time; by default, one for each core.")
+        int | None, o.option("Number of threads, or of explorations at a time; by default, one for each core.")
     ] = None,
     max_states: Annotated[int | None, o.option("Stop after this number of states.")] = None,
     max_depth: Annotated[int | None, o.option("Stop after this number of steps.")] = None,
@@ -76,15 +80,21 @@ def check(
     graph_max_states: Annotated[int, o.option("Refuse to write a graph with more states.")] = 2_000,
     **limits: Any,
 ) -> int:
-    """Check Raft's properties in every behaviour of a small cluster.
+    """Check Raft's properties in every behaviour of small clusters.
 
-    Within the bounds, every order of timeouts, requests, deliveries, losses, duplications and crashes of the
-    implementation is explored. The verdict is about these bounds only, and names them.
+    Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation:
+    elections, replication, crashes, snapshots, reads, members, transfers, and progress.
 
-    With --property Availability, any majority must be able to commit a new write from every state.
+    Any bound, such as --servers, selects one exploration; the other bounds then have their defaults. Within the bounds,
+    every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The verdict names the
+    bounds, and the rules that never ran. The properties Progress and Availability then need --property.
+
+    With --rules or --mutant, the verdict is "vacuous" if no step differs from Raft's.
 
     \b
     Examples:
+      raftproof check
+      raftproof check --rules my_rules:MyRaft
       raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
       raftproof check --servers 2 --network ordered
       raftproof check --mutant vote-for-whoever-asks-first --property "Leader Completeness" --save found
@@ -96,17 +106,25 @@ def check(
     bounds = Bounds(**limits, candidates=o.candidates(candidates), cut=o.cut(cut))
     mutant = variant_name(mutant, rules)
     variant = variant_named(mutant)
-    system, properties = raft_system(bounds, variant), raft_properties(bounds)
-    if only:
-        properties = tuple(chosen([*properties, availability(bounds, variant)], only))
-    chosen_mode: Mode = o.one_of("--mode", mode, MODES) if mode else default_mode(bounds)
-    require_graph(graph, chosen_mode, graph_max_states)
+    chosen_mode: Mode | None = o.one_of("--mode", mode, MODES) if mode else None
+    stops = Limits(max_states, max_depth, max_seconds, o.memory(max_memory))
     require_writable(json)
     require_folder(save, "--save")
-    stops = Limits(max_states, max_depth, max_seconds, o.memory(max_memory))
-    problem = CheckWithProgress(
-        bounds, mutant, tuple(p.name for p in properties), chosen_mode, symmetry, code_of(mutant)
-    )
+    if list_only:
+        print_suite(explorations_with(only))
+        return 0
+    if not has_bounds(context):
+        require_bounds_for({"--graph": graph, "--cells": cells, "--checkpoint": checkpoint})
+        suite = explorations_with(only)
+        with tasks_for(workers, ray) as tasks:
+            running = run_suite(suite, tasks, mutant, only or (), chosen_mode or "merging", symmetry, stops)
+            return report_suite(suite, running, mutant, json, save)
+    properties = chosen([*raft_properties(bounds), *(on_request(bounds, variant) if only else ())], only)
+    names = [checked.name for checked in properties] + ([DIFFERS] if mutant else [])
+    chosen_mode = chosen_mode or default_mode(bounds)
+    require_graph(graph, chosen_mode, graph_max_states)
+    system = raft_system(bounds, variant)
+    problem = CheckWithProgress(bounds, mutant, tuple(names), chosen_mode, symmetry, code_of(mutant))
     with progress_on_stderr("check") as progress:
         size = save_graph(graph, system, properties, symmetry, graph_max_states, progress) if graph else ""
         is_divided = bool(max_memory or checkpoint) or cells is not None or ray is not None
@@ -129,23 +147,37 @@ class CheckWithProgress(RaftCheck):
 def explore_in_cells(
     problem: RaftCheck, limits: Limits, workers: int | None, cells: int | None, checkpoint: Path | None, ray: str | None
 ) -> Result:
-    for option, number in (("--cells", cells), ("--workers", workers)):
-        if number is not None and not 1 <= number <= MAX_CELLS:
-            raise ModelError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
-    if ray and workers:
-        raise ModelError("--workers cannot be combined with --ray: give --ray local:WORKERS")
+    require_count("--cells", cells)
     require_folder(checkpoint, "--checkpoint")
-    with nullcontext(LocalTasks(workers or available_cores())) if ray is None else tasks_on(ray) as tasks:
+    with tasks_for(workers, ray) as tasks:
         if limits.max_memory is None and tasks.shares_memory:
             limits = replace(limits, max_memory=default_memory())
         division = Division(problem, tasks, limits, checkpoint, lambda text: typer.echo(f"check: {text}", err=True))
         return division.run(cells or (2 if checkpoint or ray else 1))
 
 
+def tasks_for(workers: int | None, ray: str | None) -> AbstractContextManager[Tasks]:
+    require_count("--workers", workers)
+    if ray and workers:
+        raise ModelError("--workers cannot be combined with --ray: give --ray local:WORKERS")
+    return nullcontext(LocalTasks(workers or available_cores())) if ray is None else tasks_on(ray)
+
+
+def require_count(option: str, number: int | None) -> None:
+    if number is not None and not 1 <= number <= MAX_CELLS:
+        raise ModelError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
+
+
+def require_bounds_for(options: dict[str, object]) -> None:
+    for option, value in options.items():
+        if value is not None:
+            raise ModelError(f"{option} is for one exploration, not for the suite: give a bound, such as --servers 3")
+
+
 def default_mode(bounds: Bounds) -> Mode:
     if bounds.network is not Network.LOSSY_DUPLICATING:
         return "exact"
-    return "merging" if bounds.changes else "covering"
+    return "merging" if bounds.changes or bounds.pre_vote else "covering"
 
 
 def chosen(properties: Iterable[Property], names: Sequence[str] | None) -> list[Property]:

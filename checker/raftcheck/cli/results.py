@@ -2,6 +2,9 @@
 
 import re
 import shlex
+import textwrap
+from collections.abc import Iterator
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,30 +16,61 @@ from raftcheck.pages.page import html
 from raftcheck.pages.raft import RaftNarrator
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.counterexample import recorded
+from raftcheck.raft.coverage import DIFFERS, Coverage, coverage_of
 from raftcheck.raft.labels import RaftLabels
-from raftcheck.raft.rules import split_name, variant_options, variant_text
+from raftcheck.raft.rules import split_name, variant_named, variant_options, variant_text
 from raftcheck.report import counterexample_text, itf_document, mermaid, result_document, result_text
 from raftcheck.version import __version__
 
 LABELS = RaftLabels()
 
+MAX_LINE_LENGTH = 110
+
 
 def report(
-    result: Result | Simulation, bounds: Bounds, mutant: str | None, json: str | None, save: Path | None
+    result: Result | Simulation,
+    bounds: Bounds | None,
+    mutant: str | None,
+    json: str | None,
+    save: Path | None,
+    more_fields: dict[str, Any] | None = None,
 ) -> None:
-    """Save the counterexample, write the JSON document, and print the result, as the options say."""
+    """Save the counterexample, write the JSON document, and print the result. Without bounds, it is the suite's."""
+    if isinstance(result, Result) and any(p.name == DIFFERS and p.status == "missing" for p in result.properties):
+        result = replace(result, warning="no explored step differs from Raft's: the changed rules were not checked")
     found = result.counterexample
-    document, saved = recorded_and_saved(found, bounds, mutant, save) if found else (None, None)
-    write_json({**result_document(result, LABELS, document), "mutant": mutant}, json)
+    document, saved = recorded_and_saved(found, bounds, mutant, save) if found and bounds else (None, None)
+    fields = {**result_document(result, LABELS, document), "mutant": mutant, **(more_fields or {})}
+    words = bounds.in_words() if bounds else "those of each exploration above (--list has them in full)"
+    lines = [result_text(result, words + variant_text(mutant))]
+    if isinstance(result, Result) and result.complete and result.arcs:
+        coverage = coverage_of(result.arcs, variant_named(mutant), bounds)
+        fields["coverage"] = coverage._asdict() | {"gaps": [gap._asdict() for gap in coverage.gaps]}
+        lines += coverage_lines(coverage, "larger bounds, or none for the suite" if bounds else "larger bounds")
+    write_json(fields, json)
     if json == "-":
         return
-    typer.echo(result_text(result, bounds.in_words() + variant_text(mutant)))
+    typer.echo("\n".join(lines))
     if found:
         _, rules = split_name(mutant)
         command = ["raftproof", "replay", str(saved), *variant_options(rules)]
         repeat = shlex.join(command) if saved else "give --save DIR for a file to replay"
         see = f"To see it: open {saved.with_suffix('.html')}\n" if saved else ""
         typer.echo(f"\n{counterexample_text(found, LABELS)}\n\n{see}To repeat it: {repeat}")
+
+
+def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:
+    """Yield the parts that never ran, grouped by the options that lead there."""
+    yield (
+        f"  coverage  {coverage.rules_run} of {coverage.rules} rules ran, "
+        f"{coverage.statements_run} of {coverage.statements} statements"
+        + ("; these rules and branches (rule:line) never did:" if coverage.gaps else ", and every branch")
+    )
+    for options in sorted({gap.options for gap in coverage.gaps}, key=lambda options: (not options, options)):
+        gaps = [gap for gap in coverage.gaps if gap.options == options]
+        names = ", ".join(gap.rule if gap.is_whole_rule else f"{gap.rule}:{gap.line}" for gap in gaps)
+        yield f"    try {options or other_advice}"
+        yield textwrap.fill(names, MAX_LINE_LENGTH, initial_indent=" " * 6, subsequent_indent=" " * 6)
 
 
 def recorded_and_saved(

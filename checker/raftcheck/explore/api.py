@@ -11,9 +11,9 @@ from raftcheck.explore.limits import LimitError, Limits, peak_memory
 from raftcheck.explore.liveness import Behaviours
 from raftcheck.explore.monitor import require_distinct_names
 from raftcheck.explore.reference import ReferenceSearch
-from raftcheck.explore.result import Counterexample, Progress, PropertyResult, Result, Verdict
+from raftcheck.explore.result import Arc, Counterexample, Progress, PropertyResult, Result, Verdict
 from raftcheck.explore.shorten import explained
-from raftcheck.model import Kind, ModelError, Network, Property, System
+from raftcheck.model import Kind, ModelError, Network, Property, System, Value
 
 if TYPE_CHECKING:
     from raftcheck.explore.covering import CoveringSearch
@@ -39,6 +39,7 @@ def explore(
     progress: Callable[[Progress], None] | None = None,
     bounds: dict[str, Any] | None = None,
     fingerprints: bool = False,
+    trace_arcs: Callable[[list[tuple[Value, Value]]], frozenset[Arc]] | None = None,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
@@ -53,7 +54,8 @@ def explore(
     only in process names are explored once.
 
     For the limits, see `raftcheck.explore.limits`. `progress` is called a few times a second. `bounds` describes the
-    model's own limits; it is copied to the result. For `fingerprints`, see `Result`.
+    model's own limits; it is copied to the result. For `fingerprints`, see `Result`. `trace_arcs` gets the judged
+    steps as (state, input), and returns `Result.arcs`.
 
     Raises ModelError for invalid arguments, and for a model that is not deterministic (see
     `raftcheck.explore.determinism`). Ctrl-C and lack of memory end the exploration with the verdict "inconclusive" and
@@ -81,6 +83,8 @@ def explore(
             gc.collect()  # the tables of the first search
             _run(search)
     result = _result(search, mode, bounds or {})
+    if trace_arcs and result.complete:
+        result = replace(result, arcs=trace_arcs(_judged_steps(search)))
     if fingerprints and result.complete and hasattr(search, "combinations"):
         return replace(result, fingerprints=search.combinations.fingerprints())
     return result
@@ -105,6 +109,13 @@ def _new_search(
         return MergingSearch(system, properties, limits, progress, symmetry)
     compiled = CoveringSearch if mode == "covering" else CompleteSearch
     return compiled(system, properties, limits, progress, symmetry, workers)
+
+
+def _judged_steps(search: Search) -> list[tuple[Value, Value]]:
+    """Return the steps that the scenario has allowed, without the renamings that only verify the symmetry."""
+    monitor = search.monitor if isinstance(search, ReferenceSearch) else search.tables.monitor
+    judged = {(before, input) for _, before, input in monitor.judged_steps}
+    return [(before, input) for _, before, input in search.answers().steps if (before, input) in judged]
 
 
 def _check_behaviours(search: Search) -> None:

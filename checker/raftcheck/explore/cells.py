@@ -6,7 +6,6 @@ See "Cells" in docs/exploration.md.
 import hashlib
 import math
 import os
-import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
@@ -17,7 +16,7 @@ import msgspec
 import numpy as np
 
 from raftcheck.explore.api import verdict_of
-from raftcheck.explore.limits import Limits
+from raftcheck.explore.limits import Limits, Watch
 from raftcheck.explore.result import PropertyResult, Result
 from raftcheck.tasks import Tasks, WorkerLostError
 
@@ -128,7 +127,8 @@ class Division:
         note: Callable[[str], None] = lambda _: None,
     ) -> None:
         self._problem, self._tasks, self._limits, self._note = problem, tasks, limits, note
-        self._checkpoint, self._began = Checkpoint(folder, problem, note), time.monotonic()
+        self._checkpoint = Checkpoint(folder, problem, note)
+        self._watch = Watch(limits, None)
 
     def run(self, min_cells: int = 1) -> Result:
         """Return one result for all cells. Ctrl-C makes it inconclusive, or is raised if no cell has a result."""
@@ -151,7 +151,7 @@ class Division:
             stop = "interrupted"
         if not any(results.values()):
             raise WorkerLostError(f"the exploration ran {stop}")
-        return combined([results[cell] for cell in sorted(results)], stop, time.monotonic() - self._began)
+        return combined([results[cell] for cell in sorted(results)], stop, self._watch.seconds)
 
     def _explore(self, results: dict[Cell, Result | None], max_depth: int | None = None) -> Iterator[Result]:
         """Yield and enter the results of cells. A cell that is too large is replaced by its parts."""
@@ -186,7 +186,7 @@ class Division:
     ) -> Iterator[tuple[Cell, Result | None]]:
         def task_of(cell: Cell) -> CellTask:
             depth = max_depth if cell and max_depth else self._limits.max_depth
-            limits = replace(self._limits, max_memory=memory, max_seconds=self._seconds_left(), max_depth=depth)
+            limits = replace(self._watch.remaining_limits(), max_memory=memory, max_depth=depth)
             return CellTask(self._problem, cell, limits, self._tasks.width // width if self._tasks.shares_memory else 1)
 
         saved = {cell: result for cell in cells if (result := self._checkpoint.load(cell, memory))}
@@ -206,19 +206,16 @@ class Division:
                 result = replace(result, limit=f"max_seconds={self._limits.max_seconds:g}")
             yield task.cell, result
 
-    def _seconds_left(self) -> float | None:
-        most = self._limits.max_seconds
-        return most and max(0, most - (time.monotonic() - self._began))
 
-
-def combined(cells: Sequence[Result | None], stop: str, seconds: float) -> Result:
+def combined(cells: Sequence[Result | None], stop: str, seconds: float, noun: str = "cells") -> Result:
     """Return the result for a whole system. Cells without a result have ended for the reason `stop`."""
     results = list(filter(None, cells))
     if len(cells) == 1:
         return replace(results[0], seconds=seconds)
     first = min(results, key=lambda result: result.counterexample.length if result.counterexample else math.inf)
     found, complete = first.counterexample, all(cell and cell.complete for cell in cells)
-    properties = tuple(combined_property(checked, results, complete) for checked in first.properties)
+    by_name = {checked.name: checked for result in (*results, first) for checked in result.properties}
+    properties = tuple(combined_property(checked, results, complete) for checked in by_name.values())
     limits = [stop] * (stop == "interrupted") + [result.limit for result in results if result.limit] + [stop]
     return replace(
         first,
@@ -235,11 +232,14 @@ def combined(cells: Sequence[Result | None], stop: str, seconds: float) -> Resul
         seconds=seconds,
         peak_memory=max(result.peak_memory for result in results),
         properties=properties,
-        warning=None if complete or found else f"{sum(r.complete for r in results)} of {len(cells)} cells are complete",
+        warning=None
+        if complete or found
+        else f"{sum(r.complete for r in results)} of {len(cells)} {noun} are complete",
         cells=len(cells),
         all_states=None,
         stuck=None,
         fingerprints=b"",
+        arcs=frozenset(arc for result in results for arc in result.arcs),
     )
 
 

@@ -7,7 +7,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from raftcheck.explore.result import Progress
 from raftcheck.model import ModelError
@@ -121,6 +121,11 @@ class Watch:
     @property
     def seconds(self) -> float:
         return time.monotonic() - self._start
+
+    def remaining_limits(self) -> Limits:
+        """Return the limits with the time that is left."""
+        most = self._limits.max_seconds
+        return replace(self._limits, max_seconds=most and max(0, most - self.seconds))
 
     def note(self, text: str) -> bool:
         """Report a slow task; return whether anybody gets reports."""

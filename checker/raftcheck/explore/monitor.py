@@ -59,7 +59,7 @@ class Monitor:
         self._always, self._always_step = _split(evaluators, Kind.ALWAYS)
         self._missing, self._missing_step = _split(evaluators, Kind.SOMETIMES)
         self._judged_states: set[tuple[Value, Value]] = set()
-        self._judged_steps: set[Arguments] = set()
+        self.judged_steps: set[Arguments] = set()
 
     def broken_by_state(self, state: GlobalState, depth: int) -> str | None:
         """Record the witnesses in a new state; return the first property that it breaks, if any."""
@@ -74,9 +74,9 @@ class Monitor:
     def broken_by_step(self, pid: int, before: Value, input: Value, step: Step, depth: int) -> str | None:
         """Do the same for a step of a process; `depth` is that of the state after it."""
         judged = (pid, before, input)
-        if judged in self._judged_steps:
+        if judged in self.judged_steps:
             return None
-        self._judged_steps.add(judged)
+        self.judged_steps.add(judged)
         found = [e for e in self._missing_step if e.property.predicate(before, input, step)]
         self._missing_step = self._note(found, self._missing_step, depth)
         return next((e.property.name for e in self._always_step if not e.property.predicate(before, input, step)), None)
@@ -104,7 +104,7 @@ class Monitor:
         )
 
     def forget(self, more_than: int) -> None:
-        for judged in (self._judged_states, self._judged_steps):
+        for judged in (self._judged_states, self.judged_steps):
             if len(judged) > more_than:
                 judged.clear()
         for evaluator in (*self._always, *self._missing):

@@ -7,6 +7,9 @@ from raftcheck.model import Deliver, Envelope, Kind, Step, Value
 
 Verdict = Literal["holds", "violated", "inconclusive", "vacuous"]
 
+Arc = tuple[str, int, int]
+"""A move from one line of source code to another: the module and the two line numbers."""
+
 
 class GlobalState(NamedTuple):
     """The state of a whole system: process states by pid, the network, the scenario's ghost.
@@ -117,6 +120,7 @@ class Result:
       which shared ones count repeatedly, and `peak_memory` is that of the largest.
     - `fingerprints`: on request, a hash and the number of renamings of each combination, 8 bytes each. They serve to
       count `local_tuples` over cells; no verdict depends on them.
+    - `arcs`: on request, the code of the model that a complete exploration has executed.
     """
 
     verdict: Verdict
@@ -141,6 +145,7 @@ class Result:
     warning: str | None = None
     cells: int = 1
     fingerprints: bytes = field(default=b"", repr=False)
+    arcs: frozenset[Arc] = field(default=frozenset(), repr=False)
 
 
 class VerificationError(AssertionError):

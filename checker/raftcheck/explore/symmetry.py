@@ -24,6 +24,10 @@ MAX_PROBES = 23
 """Up to this many other renamings, those of four processes, each step is executed under all of them."""
 
 
+class AsymmetryError(ModelError):
+    """The processes are not interchangeable."""
+
+
 def compose(second: Permutation, first: Permutation) -> Permutation:
     """Return the renaming that does `first`, then `second`."""
     return tuple(second[pid] for pid in first)
@@ -121,7 +125,7 @@ class Symmetry:
 
     def refuse(self, text: str) -> NoReturn:
         """Raise ModelError: the processes are not interchangeable."""
-        raise ModelError(f"{text}; {REMEDY}")
+        raise AsymmetryError(f"{text}; {REMEDY}")
 
     def is_renamed(self, step: Step | None, permutation: Permutation, renamed: Step | None) -> bool:
         """Return whether the second step is the renamed first one, ignoring irrelevant order."""

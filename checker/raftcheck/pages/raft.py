@@ -17,7 +17,7 @@ from raftcheck.pages.page import Entries, Note, Page, PageStep, Picture
 from raftcheck.pages.sentences import add_sentence, message_text
 from raftcheck.raft import Bounds, RaftLabels, raft_properties, raft_system
 from raftcheck.raft.labels import command_text
-from raftcheck.raft.process import Crash, CrashWithin, Node, core_input
+from raftcheck.raft.process import Announcement, Crash, Node, core_input
 from raftcheck.raft.properties import claim_named, is_leader, leadership, log_matching, log_of
 from raftcheck.raft.refinement import NAME, refinement
 from raftcheck.raft.rules import variant_named, variant_text
@@ -91,8 +91,8 @@ class RaftNarrator(Narrator):
         if isinstance(input, Crash) or node.crash_after is not None:
             shown.kind = "crash"
             shown.text += "" if isinstance(input, Crash) else ", but crashes during the step"
-        elif not isinstance(input, CrashWithin):
-            given = core_input(node.server, input)
+        elif not isinstance(input, Announcement):
+            given = core_input(node, input)
             record = trace.step_record(self.names, node.server, given, step.state.server, step.outputs)
             add_sentence(shown, self.picture(node), msgspec.convert(record, TraceStep))
             is_old = isinstance(given, core.Receive) and given.message.term < node.server.current_term

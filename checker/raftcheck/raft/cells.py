@@ -3,17 +3,20 @@
 No cell names a server, so symmetry is kept. An event that never happens fits every cell.
 """
 
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from functools import partial
 from itertools import groupby, product
 from typing import Any
 
 from raftcheck.explore import Mode, Result, explore
 from raftcheck.explore.cells import Cell
+from raftcheck.explore.symmetry import AsymmetryError
 from raftcheck.model import FORBID, ModelError, NoticingScenario, Step, System, Value
 from raftcheck.raft.bounds import Bounds
-from raftcheck.raft.failures import availability
+from raftcheck.raft.coverage import arcs_of, differs_from_raft
 from raftcheck.raft.process import Node
-from raftcheck.raft.properties import raft_properties
+from raftcheck.raft.properties import on_request, raft_properties
 from raftcheck.raft.rules import code_of, variant_named
 from raftcheck.raft.system import LIMITED_BY, History, Notice, Observer, raft_system
 
@@ -88,7 +91,12 @@ class RaftCheck:
     def explore(self, cell: Cell, **options: Any) -> Result:
         if self.code != code_of(self.variant):
             raise ModelError(f"the code of {self.variant} has changed, or is different on a worker")
-        known = (*raft_properties(self.bounds), availability(self.bounds, variant_named(self.variant)))
+        variant = variant_named(self.variant)
+        known = (*raft_properties(self.bounds), *on_request(self.bounds, variant), differs_from_raft(self.bounds))
         chosen = [checked for checked in known if checked.name in self.properties]
-        options |= {"mode": self.mode, "symmetry": self.symmetry, "bounds": self.bounds.to_dict()}
-        return explore(self.system(cell), chosen, **options)
+        trace_arcs = partial(arcs_of, self.bounds, variant)
+        options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
+        with suppress(AsymmetryError):  # own rules may treat the servers differently
+            return explore(self.system(cell), chosen, symmetry=self.symmetry, **options)
+        # Fingerprints with and without symmetry cannot be compared.
+        return explore(self.system(cell), chosen, symmetry=False, **options | {"fingerprints": False})

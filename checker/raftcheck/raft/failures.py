@@ -21,7 +21,7 @@ from raftcheck.explore.semantics import Semantics, Successor, describe
 from raftcheck.explore.shorten import only_sends
 from raftcheck.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftcheck.raft.bounds import Bounds, counted
-from raftcheck.raft.process import ModelInput, Node, RaftProcess
+from raftcheck.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest
 from raftcheck.raft.system import raft_system
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -77,6 +77,10 @@ class UnfinishedError(Exception):
 
 class CarefulProcess(RaftProcess):
     """A server that skips steps in which the core raises. Only broken variants have such steps."""
+
+    def inputs(self, node: Node) -> Iterable[ModelInput]:
+        # Ignoring a candidate is like losing its message, so it leads to no other situation.
+        return (input for input in super().inputs(node) if input != HearsLeader())
 
     def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
         try:
@@ -202,14 +206,26 @@ def availability(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
 
     def explain(nodes: Nodes, _: object) -> str | None:
         # Few survivors first: a search without success visits all their behaviours.
-        for failures in reversed(range(len(nodes))):
-            for situation in filter(is_stuck, after_failures(nodes, failures)):
-                names = " and ".join(f"s{node.server.id}" for node in situation if node is not FAILED)
-                return f"if all messages are lost now, {names} alone cannot commit a write in {MORE_TERMS} more terms"
-        return None
+        situations = (each for failures in reversed(range(len(nodes))) for each in after_failures(nodes, failures))
+        try:
+            stuck = next(filter(is_stuck, situations), None)
+        except UnfinishedError as error:
+            return f"on the way to a new write, {error}"
+        if stuck is None:
+            return None
+        names = " and ".join(f"s{node.server.id}" for node in stuck if node is not FAILED)
+        return f"if all messages are lost now, {names} alone cannot commit a write in {MORE_TERMS} more terms"
 
     source = "Any majority of the voters can commit a new write, even if all messages in flight are lost."
-    return always(AVAILABILITY, lambda *state: explain(*state) is None, "cluster", source=source, explain=explain)
+    return always(
+        AVAILABILITY,
+        lambda *state: explain(*state) is None,
+        "cluster",
+        source=source,
+        view=at_rest,
+        ghost_view=lambda _: None,
+        explain=explain,
+    )
 
 
 class Example(NamedTuple):

@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from raftcheck.model import Deliver
-from raftcheck.raft.process import Crash, CrashWithin, Node, entries_in
+from raftcheck.raft.process import Crash, CrashWithin, HearsLeader, Node, entries_in, whole
 from raftimpl.core import types as core
 
 INPUT_TEXTS = {
@@ -20,6 +20,7 @@ INPUT_TEXTS = {
     core.TransferLeadership: "shall hand leadership over to s{0.target}",
     Crash: "crashes and restarts from its disk",
     CrashWithin: "will crash in its next step, after its first {0.outputs} outputs",
+    HearsLeader: "has recently heard from a leader",
 }
 
 CHANGE_TEXTS = {
@@ -116,6 +117,8 @@ class RaftLabels:
             return f"receives {self.value(message)} from {self.process(input.sender)}"
         if isinstance(input, core.ClientRequest) and input.change is not None:
             return CHANGE_TEXTS[input.change.to].format(self.process(input.change.server))
+        if isinstance(input, Crash) and input.commit_index:
+            return f"{INPUT_TEXTS[Crash]}, with the saved commit index {input.commit_index}"
         return INPUT_TEXTS[type(input)].format(input, command_text(getattr(input, "command", None)))
 
     def sends(self, sends: Any) -> list[str]:
@@ -129,19 +132,24 @@ class RaftLabels:
         texts = [self.value(server.role), *(f"{name} {self.field(name, now)}" for name, _, now in changed)]
         if state.crash_after is not None:
             texts.append(f"will crash after {state.crash_after} outputs")
-        return ", ".join([*texts, *self._disk(state)])
+        if state.hears_leader:
+            texts.append("hears a leader")
+        return ", ".join([*texts, *self._deviations(state)])
 
     def changes(self, before: Node, after: Node) -> list[str]:
-        """Return the differences between two states; the disk where it differs from memory."""
+        """Return the differences between two states; disk and state machine where they do not fit."""
         texts = [
             f"{name}: {self.field(name, old)} → {self.field(name, new)}"
             for name, old, new in changed_fields(before.server, after.server)
             if name not in BOOKKEEPING or is_worth_showing(new)
         ]
-        return [*texts, *self._disk(after)]
+        return [*texts, *self._deviations(after)]
 
-    def _disk(self, node: Node) -> list[str]:
-        return [f"on disk: {self.value(node.disk)}"] if node.disk != core.durable(node.server) else []
+    def _deviations(self, node: Node) -> Iterator[str]:
+        if node.disk != core.durable(node.server):
+            yield f"on disk: {self.value(node.disk)}"
+        if node.applied != whole(node.server.log)[: node.server.commit_index]:
+            yield f"applied: {self.value(node.applied)}"
 
     def field(self, name: str, value: Any) -> str:
         """Return a field of a server as text."""

@@ -1,15 +1,15 @@
-"""Runs the implementation in the checker: the real server's `step` function, and its disk.
+"""Runs the implementation in the checker: the real server's `step` function, its disk and its state machine.
 
 The disk changes only by the step's Persist outputs, and a restarted server knows only its disk. So the checker also
 verifies that the core persists the right data in the right order.
 
-The model's state machine is the list of all applied entries, and a snapshot stores this list. So every entry can be
-recovered from a snapshot, and properties and refinement can refer to complete logs.
+The state machine changes only by the outputs Apply and Restore. It is the list of all applied entries, and a snapshot
+stores this list. So every entry can be recovered from a snapshot, and properties can refer to complete logs.
 """
 
-from collections.abc import Iterable
-from contextlib import suppress
+from collections.abc import Iterable, Iterator
 from functools import lru_cache
+from itertools import product
 from types import UnionType
 from typing import Any
 
@@ -24,15 +24,26 @@ from raftimpl.core.raft import Raft, persisted
 
 
 class Node(core.Value, frozen=True):
-    """A server and its disk. It crashes in its next step after `crash_after` outputs."""
+    """A server, its disk, and the entries that its state machine has applied.
+
+    `crash_after` and `hears_leader` are about its next step alone; see CrashWithin and HearsLeader.
+    """
 
     server: core.ServerState
     disk: core.DurableState
     crash_after: int | None = None
+    applied: core.Entries = ()
+    hears_leader: bool = False
 
 
-class Crash(core.Value, frozen=True, tag=True):
-    """The server crashes between two steps and restarts from its disk."""
+class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
+    """The server crashes between two steps and restarts from its disk. Its driver has saved `commit_index`."""
+
+    commit_index: int = 0
+
+
+class HearsLeader(core.Value, frozen=True, tag=True):
+    """In its next step, the server has recently heard from a leader. Inputs wait in queues, so any role is possible."""
 
 
 class CrashWithin(core.Value, frozen=True, tag=True):
@@ -47,7 +58,15 @@ class Lost(core.Value, frozen=True, tag=True):
     server: core.ServerState
 
 
-ModelInput = core.Input | Crash | CrashWithin
+Announcement = CrashWithin | HearsLeader
+"""Inputs that the core does not see: they only prepare the next step."""
+
+ModelInput = core.Input | Crash | Announcement
+
+KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
+
+MAX_REFUSED = 3
+"""Different writes, and reads, that a server without a leader gets. A simulation has hundreds."""
 
 
 class RaftProcess:
@@ -58,62 +77,99 @@ class RaftProcess:
         self.bounds = bounds
 
     def initial(self, pid: int) -> Node:
-        return Node(self.raft.start(pid), core.DurableState())
+        server = self.raft.start(pid)
+        require_types(server, core.ServerState)
+        return Node(server, core.DurableState())
 
     def inputs(self, node: Node) -> Iterable[ModelInput]:
-        """Yield the possible timer events and client requests; the scenario limits their number."""
-        server, bounds = node.server, self.bounds
+        """Yield the possible timeouts, requests and crashes; the scenario limits their number.
+
+        A driver can give any input in any role. Those that the role does not expect are executed here, and left out if
+        they have no effect.
+        """
+        yield from (input for input, is_expected in self._core_inputs(node) if is_expected or self._reacts(node, input))
+        if self.bounds.crashes:
+            yield from self._crashes(node)
+        if self.bounds.pre_vote and not node.hears_leader:
+            yield HearsLeader()
+
+    def ignored_inputs(self, node: Node) -> list[core.Input]:
+        """Return the inputs that `inputs` has executed and left out."""
+        return [
+            input for input, is_expected in self._core_inputs(node) if not (is_expected or self._reacts(node, input))
+        ]
+
+    def _core_inputs(self, node: Node) -> Iterator[tuple[core.Input, bool]]:
+        """Yield each input within the bounds, and whether it is expected to have an effect."""
+        server = node.server
         leads = server.role is core.Role.LEADER
-        if not leads and server.current_term < bounds.terms:
-            yield core.ElectionTimeout()
-        if leads:
-            yield from self._inputs_of_leader(server)
-        if leads or (bounds.forwarding and server.leader_id is not None):
-            for number in range(1, bounds.entries + 1):
-                yield core.ClientRequest(command(number))
-            for number in range(1, bounds.reads + 1):
-                yield core.ReadRequest(number)
-        if bounds.compactions:  # up to any applied entry; the content follows in `core_input`
-            for index in range(server.log.first_index, server.commit_index + 1):
-                yield core.Compact(index, b"")
-        if bounds.crashes:
-            yield Crash()
-            if bounds.torn_steps and node.crash_after is None:
-                yield from map(CrashWithin, range(1, 2 * bounds.servers))
-
-    def _inputs_of_leader(self, server: core.ServerState) -> Iterable[ModelInput]:
+        if server.current_term < self.bounds.terms:
+            yield core.ElectionTimeout(), not leads
         if self.bounds.heartbeats:
-            yield core.HeartbeatTimeout()
+            yield core.HeartbeatTimeout(), leads
         if self.bounds.quorum_timeouts:
-            yield core.CheckQuorum()
-        if self.bounds.changes:
-            yield from self._possible_changes(server)
-        if self.bounds.transfers:
-            yield from map(core.TransferLeadership, sorted(self.raft.configuration(server).voters - {server.id}))
+            yield core.CheckQuorum(), leads
+        yield from self._requests_of_operator(server)
+        if self.bounds.forwarding or not has_other_leader(server):
+            yield from self._requests_of_clients(has_leader=leads or has_other_leader(server))
+        if self.bounds.compactions:  # up to any applied entry, also too late; the content follows in `core_input`
+            for index in range(max(1, server.log.first_index - 2), server.commit_index + 1):
+                yield core.Compact(index, b""), index >= server.log.first_index
 
-    def _possible_changes(self, leader: core.ServerState) -> Iterable[core.ClientRequest]:
-        """Yield the requests that change the configuration now. Others would only append a no-op."""
-        members = self.raft.configuration(leader)
-        kinds = [core.Membership.VOTER, core.Membership.REMOVED, *[core.Membership.LEARNER] * self.bounds.learners]
-        for server in range(self.bounds.all_servers):
-            for change in (core.Change(server, kind) for kind in kinds):
-                with suppress(Exception):  # if a rule raises, the step raises too, and that is reported with its path
-                    if self.raft.configuration_after(leader, change) in (None, members):
-                        continue
-                yield core.ClientRequest(None, change)
+    def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
+        """Yield changes and transfers. A change that a follower forwards is left to `raftcheck.raft.progress`."""
+        if self.bounds.changes and not has_other_leader(server):
+            kinds = [kind for kind in KINDS_OF_CHANGE if self.bounds.learners or kind is not core.Membership.LEARNER]
+            for member, kind in product(range(self.bounds.all_servers), kinds):
+                yield core.ClientRequest(None, core.Change(member, kind)), False
+        if self.bounds.transfers:
+            for target in sorted(self.raft.configuration(server).voters):
+                yield core.TransferLeadership(target), server.role is core.Role.LEADER and target != server.id
+
+    def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
+        most = None if has_leader else MAX_REFUSED
+        for number in range(1, self.bounds.entries + 1)[:most]:
+            yield core.ClientRequest(command(number)), has_leader
+        for number in range(1, self.bounds.reads + 1)[:most]:
+            yield core.ReadRequest(number), has_leader
+
+    def _crashes(self, node: Node) -> Iterator[ModelInput]:
+        yield Crash()
+        if self.bounds.saved_commits:
+            yield from map(Crash, range(node.disk.log.first_index, len(node.applied) + 1))
+        if self.bounds.torn_steps and node.crash_after is None:
+            yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
+
+    def _reacts(self, node: Node, input: core.Input) -> bool:
+        """Return whether an input has an effect. A change that has been made already is like any other entry."""
+        try:
+            server, outputs = self.raft.step(node.server, core_input(node, input))
+            if isinstance(input, core.ClientRequest) and input.change and server.log != node.server.log:
+                members = members_in(whole(node.server.log), self.bounds)
+                return not (members == changed(members, input.change) == server.log.entries[-1].configuration)
+        except Exception:  # the step raises again, and is then reported with its path
+            return True
+        return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
 
     def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
         """Execute one step of the core and its outputs."""
-        if isinstance(input, Crash):
-            return self._restart(node.server.id, node.disk)
-        if isinstance(input, CrashWithin):
-            return Step(Node(node.server, node.disk, input.outputs))
-        server, outputs = self.raft.step(node.server, core_input(node.server, input))
-        if node.crash_after is not None:
-            return self._torn_step(node, server, outputs)
-        if server is node.server and not outputs:
+        match input:
+            case Crash(commit_index):
+                return self._restart(node.server.id, node.disk, commit_index)
+            case CrashWithin(outputs):
+                return Step(replace(node, crash_after=outputs))
+            case HearsLeader():
+                return Step(replace(node, hears_leader=True))
+        server, done = self.raft.step(node.server, core_input(node, input))
+        if server is node.server and not (done or node.hears_leader) and node.crash_after is None:
             return Step(node)
-        return Step(Node(server, disk_after(node.disk, outputs)), sends_of(outputs), outputs)
+        require_types(server, core.ServerState)
+        for output in done:
+            require_types(output, core.Output)
+        if node.crash_after is not None:
+            return self._torn_step(node, server, done)
+        after = Node(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))
+        return Step(after, sends_of(done), done)
 
     def _torn_step(self, node: Node, server: core.ServerState, outputs: tuple[core.Output, ...]) -> Step | Deferral:
         """Execute only the first outputs, then crash.
@@ -133,8 +189,58 @@ class RaftProcess:
         restarted = self._restart(server.id, disk)
         return Step(restarted.state, sends_of(done), (*done, Lost(server)))
 
-    def _restart(self, server: int, disk: core.DurableState) -> Step:
-        return Step(Node(self.raft.start(server, disk), disk))
+    def _restart(self, pid: int, disk: core.DurableState, commit_index: int = 0) -> Step:
+        """Load the snapshot, and apply the entries up to the commit index, as `raftimpl.running.node` does."""
+        server = self.raft.start(pid, disk)
+        require_types(server, core.ServerState)
+        server = replace(server, commit_index=max(server.commit_index, commit_index))
+        applied = whole(disk.log)[: max(server.commit_index, disk.log.snapshot.last_included_index)]
+        return Step(Node(server, disk, applied=applied))
+
+
+@lru_cache(20_000)
+def require_types(value: Any, expected: Any) -> None:
+    """Raise TypeError unless a result of the core and all its fields have their declared types.
+
+    So a rule that returns None by mistake is reported with its path, not as an error of a property.
+    """
+    if not isinstance(value, expected):
+        raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
+    try:
+        msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=type(value))
+    except msgspec.ValidationError as error:
+        raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
+    except TypeError:
+        pass  # own rules may add fields of any type
+
+
+def at_rest(node: Node) -> Node:
+    """Return a node without announcements for its next step."""
+    return Node(node.server, node.disk, applied=node.applied)
+
+
+def has_other_leader(server: core.ServerState) -> bool:
+    return server.leader_id is not None and server.role is not core.Role.LEADER
+
+
+def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
+    """Return the last configuration in a whole log. This does not depend on the rules that are checked."""
+    for entry in reversed(entries):
+        if entry.configuration:
+            return entry.configuration
+    return core.Configuration(frozenset(range(bounds.servers)))
+
+
+def changed(members: core.Configuration, change: core.Change) -> core.Configuration:
+    """Return the members that a change asks for. A server only moves from learner to voter to removed."""
+
+    def with_server(servers: frozenset[int], kind: core.Membership) -> frozenset[int]:
+        return servers | {change.server} if change.to is kind else servers
+
+    removed = with_server(members.removed, core.Membership.REMOVED)
+    voters = with_server(members.voters, core.Membership.VOTER) - removed
+    learners = with_server(members.learners, core.Membership.LEARNER) - removed - voters
+    return core.Configuration(voters, learners, removed)
 
 
 def is_delivery(input: ModelInput | Deliver, message: type | UnionType) -> bool:
@@ -163,12 +269,12 @@ def whole(log: core.Log) -> core.Entries:
     return entries_in(log.snapshot.content) + log.entries if log.snapshot.content else log.entries
 
 
-def core_input(server: core.ServerState, input: core.Input | Deliver) -> core.Input:
+def core_input(node: Node, input: core.Input | Deliver) -> core.Input:
     """Return the input for the core. A compaction gets the content of the server's state machine."""
     if isinstance(input, Deliver):
-        return core.Receive(input.sender, input.message)  # type: ignore[arg-type]
+        return core.Receive(input.sender, input.message, node.hears_leader)  # type: ignore[arg-type]
     if isinstance(input, core.Compact):
-        return core.Compact(input.last_included_index, saved(whole(server.log)[: input.last_included_index]))
+        return core.Compact(input.last_included_index, saved(node.applied[: input.last_included_index]))
     return input
 
 
@@ -183,8 +289,28 @@ def disk_after(disk: core.DurableState, outputs: tuple[core.Output, ...]) -> cor
     return disk
 
 
+def applied_after(applied: core.Entries, outputs: Iterable[object]) -> core.Entries:
+    """Return the state machine after it has consumed outputs in their order."""
+    for output in outputs:
+        if isinstance(output, core.Apply):
+            applied = (*applied, output.entry)
+        elif isinstance(output, core.Restore):
+            applied = entries_in(output.snapshot.content)
+    return applied
+
+
 def sends_of(outputs: tuple[core.Output, ...]) -> tuple[Send, ...]:
     return tuple(Send(output.to, output.message) for output in outputs if isinstance(output, core.Send))
+
+
+@lru_cache(100_000)
+def relabel_node(node: Node, permutation: Permutation) -> Node:
+    return replace(
+        node,
+        server=relabel_server(node.server, permutation),
+        disk=relabel_disk(node.disk, permutation),
+        applied=relabel_entries(node.applied, permutation),
+    )
 
 
 @lru_cache(100_000)
@@ -210,7 +336,7 @@ def relabel_disk(disk: core.DurableState, permutation: Permutation) -> core.Dura
 
 def relabel_log(log: core.Log, permutation: Permutation) -> core.Log:
     """Rename the servers in all configurations of a log."""
-    if log.snapshot.configuration is None and not any(entry.configuration for entry in log.entries):
+    if log.snapshot.configuration is None and not any(entry.configuration for entry in whole(log)):
         return log
     return replace(
         log, entries=relabel_entries(log.entries, permutation), snapshot=relabel_snapshot(log.snapshot, permutation)
@@ -226,9 +352,7 @@ def relabel_entry(entry: core.Entry, permutation: Permutation) -> core.Entry:
 
 
 def relabel_snapshot(snapshot: core.Snapshot, permutation: Permutation) -> core.Snapshot:
-    if snapshot.configuration is None:
-        return snapshot
-    content = saved(relabel_entries(entries_in(snapshot.content), permutation))
+    content = snapshot.content and saved(relabel_entries(entries_in(snapshot.content), permutation))
     configuration = relabel_configuration(snapshot.configuration, permutation)
     return replace(snapshot, content=content, configuration=configuration)
 

@@ -7,8 +7,10 @@ from typing import Any, NamedTuple, TypeVar
 from raftcheck.model import Deliver, ModelError, Network, Property, Scope, always, always_step, sometimes
 from raftcheck.model.properties import Predicate, View
 from raftcheck.raft.bounds import Bounds
+from raftcheck.raft.contract import contract
 from raftcheck.raft.failures import availability
-from raftcheck.raft.process import Crash, CrashWithin, ModelInput, Node, is_delivery, whole
+from raftcheck.raft.process import Announcement, Crash, ModelInput, Node, is_delivery, members_in, whole
+from raftcheck.raft.progress import progress
 from raftcheck.raft.refinement import refines
 from raftcheck.raft.system import Committed, History, Read
 from raftimpl.core import types as core
@@ -56,7 +58,7 @@ def entries_on_disk(node: Node) -> core.Entries:
 
 
 def applied(node: Node) -> core.Entries:
-    return whole(node.server.log)[: node.server.commit_index]
+    return node.applied
 
 
 def leadership(node: Node) -> tuple[int, core.Entries] | None:
@@ -121,8 +123,7 @@ def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
         """An entry that was ever applied is on the disks of a majority, so that no minority can lose it."""
-        changed = [entry.configuration.voters for entry in committed if entry.configuration]
-        voters = changed[-1] if changed else range(bounds.servers)
+        voters = members_in(committed, bounds).voters
         needed = majority(len(voters))
         if bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
             needed = len(voters) - needed + 1
@@ -364,7 +365,7 @@ def core_invariant(
         server = step.state.server
         if server is before.server and not step.outputs:
             return True  # nothing happened, so nothing broke
-        crashes = isinstance(input, Crash | CrashWithin) or before.crash_after is not None
+        crashes = isinstance(input, Crash | Announcement) or before.crash_after is not None
         return (crashes and not also_across_crashes) or holds(before.server, CoreStep(server, step.outputs))
 
     return always_step(name, predicate, source=summary(holds), symmetric=True)
@@ -376,16 +377,26 @@ CLAIMS += [core_invariant(name, holds, holds in ACROSS_CRASHES) for name, holds 
 
 
 def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
-    """Return a cluster's safety properties: guarantees for users, then refinement.
+    """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
 
     If a step breaks several properties, the first one is reported.
     """
-    return (*CLAIMS, acknowledged_writes_are_never_lost(bounds), refines(bounds.servers, bounds.spares))
+    return (
+        *CLAIMS,
+        acknowledged_writes_are_never_lost(bounds),
+        refines(bounds.servers, bounds.spares),
+        *contract(bounds),
+    )
+
+
+def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
+    """Return the claims that need a run or a search from every state. They suit only small bounds."""
+    return progress(bounds, variant), availability(bounds, variant)
 
 
 def claim_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return a safety property, or Availability, which is checked only on request. Raises ModelError."""
-    known = {checked.name: checked for checked in (*safety(bounds), availability(bounds, variant))}
+    """Return a safety property, or one that is checked only on request. Raises ModelError."""
+    known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
     if name not in known:
         raise ModelError(f"there is no property {name!r}; there are: {', '.join(known)}")
     return known[name]

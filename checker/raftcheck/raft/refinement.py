@@ -25,8 +25,8 @@ from raftcheck.explain.steps import TraceConfiguration, TraceState, TraceStep
 from raftcheck.explore import Counterexample
 from raftcheck.model import Deliver, ModelError, Property, Step, always_step
 from raftcheck.raft.process import (
+    Announcement,
     Crash,
-    CrashWithin,
     Lost,
     ModelInput,
     Node,
@@ -74,7 +74,7 @@ def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
     if isinstance(input, Crash):
         return Observed(before.server, None, before.server, (), after.server)
     received = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else None  # type: ignore[arg-type]
-    if before.crash_after is None or isinstance(input, CrashWithin):
+    if before.crash_after is None or isinstance(input, Announcement):
         return Observed(before.server, received, after.server, sends, None)
     *done, lost = step.outputs
     assert isinstance(lost, Lost)
@@ -83,9 +83,13 @@ def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
 
 
 @lru_cache(REMEMBERED)
-def visible(server: core.ServerState) -> core.ServerState:
-    """Return a server with those fields alone that are in the specification. Its log is whole, without a snapshot."""
+def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
+    """Return a server with those fields alone that are in the specification. Its log is whole, without a snapshot.
+
+    A leader gets a match index for each of `servers`, also for those that have not joined yet.
+    """
     leads = server.role is LEADER
+    match_index = server.match_index + (0,) * (servers - len(server.match_index))
     return core.ServerState(
         server.id,
         server.current_term,
@@ -94,7 +98,7 @@ def visible(server: core.ServerState) -> core.ServerState:
         role=server.role,
         commit_index=server.commit_index,
         votes_granted=server.votes_granted if server.role is CANDIDATE else frozenset(),
-        match_index=tuple([0 if p == server.id else i for p, i in enumerate(server.match_index)]) if leads else (),
+        match_index=tuple([0 if p == server.id else i for p, i in enumerate(match_index)]) if leads else (),
     )
 
 
@@ -157,11 +161,11 @@ class Refinement:
         names = tuple([order.index(p) for p in range(len(order))])
 
         def renamed(server: core.ServerState) -> core.ServerState:
-            if server.match_index and len(server.match_index) != len(names):
+            if server.match_index and len(server.match_index) > len(names):
                 raise ModelError(
                     f"{NAME!r} was claimed of {len(names)} servers; a leader has {len(server.match_index)}"
                 )
-            return relabel_server(visible(server), names)
+            return relabel_server(visible(server, len(names)), names)
 
         before = renamed(step.before)
         sends = ((names[s.to] if isinstance(s.message, RESPONSES) else 0, s.message) for s in step.sends)

@@ -89,7 +89,7 @@ def import_rules(name: str) -> type[Raft]:
         loaded, _ = import_with_digest(module)
         found = getattr(loaded, attribute, None)
         if isinstance(found, type) and issubclass(found, Raft):
-            found(3, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
+            found(3, 1, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
             return found
     except (Exception, SystemExit) as error:
         raise ModelError(f"cannot load --rules {name}: {describe(error)}") from error

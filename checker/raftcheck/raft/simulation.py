@@ -7,7 +7,7 @@ from raftcheck.explore import GlobalState
 from raftcheck.model import Network, Step, Value
 from raftcheck.raft.bounds import Bounds
 from raftcheck.raft.labels import RaftLabels
-from raftcheck.raft.process import Crash, CrashWithin, Node, core_input
+from raftcheck.raft.process import Announcement, Crash, CrashWithin, HearsLeader, Node, core_input
 from raftcheck.raft.system import History
 from raftimpl import trace
 from raftimpl.core import types as core
@@ -23,6 +23,7 @@ RATES: Mapping[Value, float] = {
     core.ElectionTimeout: 0.05,
     Crash: 0.03,
     CrashWithin: 0.01,
+    HearsLeader: 0.05,
 }
 """Relative rate of each kind of input; leaders get some time before the next election."""
 
@@ -82,12 +83,12 @@ class Recorder:
         A torn step is recorded as a step that sent only some of its messages, followed by a restart from disk.
         """
         after: Node = step.state  # type: ignore[assignment]
-        if isinstance(input, CrashWithin):
+        if isinstance(input, Announcement):
             return
         if isinstance(input, Crash):
             yield trace.start_record(self._names, after.server, before.server.log)
             return
-        input = core_input(before.server, input)
+        input = core_input(before, input)
         done: Any = step.outputs
         if before.crash_after is None:
             yield trace.step_record(self._names, before.server, input, after.server, done)

@@ -13,13 +13,14 @@ from raftcheck.raft.process import (
     ModelInput,
     Node,
     RaftProcess,
+    applied_after,
     command,
     is_delivery,
     relabel_disk,
     relabel_entry,
     relabel_log,
     relabel_message,
-    relabel_server,
+    relabel_node,
 )
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -39,7 +40,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
 
 
 class ServerSummary(core.Value, frozen=True):
-    """The facts that others rely on: a server's term and log, its votes for others, and its logs as a leader.
+    """The facts that others rely on: a server's term and log, its votes for others, its logs and reads as a leader.
 
     Merging mode does not tell servers apart by other fields, such as match_index and commit_index.
     """
@@ -47,6 +48,7 @@ class ServerSummary(core.Value, frozen=True):
     term: int
     log: core.Log
     promises: tuple[core.DurableState, ...]  # in the order of terms
+    reads: frozenset[tuple[int, int, int]]  # term, heartbeat round and request id
 
 
 def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
@@ -56,13 +58,14 @@ def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
         promises[term] = core.durable(server)
     elif server.voted_for not in (None, server.id):
         promises[term] = core.DurableState(term, server.voted_for)
-    return ServerSummary(term, server.log, tuple(promises.values()))
+    reads = frozenset((term, read.read_round, read.request_id) for read in server.pending_reads)
+    return ServerSummary(term, server.log, tuple(promises.values()), reads | before.reads if before else reads)
 
 
 def relabel_raft(value: Any, permutation: Permutation) -> Any:
     """Rename the servers in a node, a history, a summary, a message or an input."""
     if isinstance(value, Node):
-        return Node(relabel_server(value.server, permutation), relabel_disk(value.disk, permutation), value.crash_after)
+        return relabel_node(value, permutation)
     if isinstance(value, History):
         return replace(
             value,
@@ -74,7 +77,7 @@ def relabel_raft(value: Any, permutation: Permutation) -> Any:
         )
     if isinstance(value, ServerSummary):
         promises = tuple(relabel_disk(promise, permutation) for promise in value.promises)
-        return ServerSummary(value.term, relabel_log(value.log, permutation), promises)
+        return ServerSummary(value.term, relabel_log(value.log, permutation), promises, value.reads)
     return relabel_message(value, permutation)
 
 
@@ -172,7 +175,7 @@ class Observer(NoticingScenario):
         command = input.command if isinstance(input, core.ClientRequest) else None
         read = input.request_id if isinstance(input, core.ReadRequest) else None
         noticed = Notice(
-            forbidden=self._is_forbidden(pid, before, input),
+            forbidden=self._is_forbidden(pid, before, input, is_ignored=server == was and not step.outputs),
             command=command,
             read=read,
             requests=int(led and (command is not None or is_delivery(input, core.ForwardedRequest))),
@@ -190,11 +193,11 @@ class Observer(NoticingScenario):
         )
         return None if noticed == NOTHING else noticed
 
-    def _is_forbidden(self, pid: int, before: Node, input: ModelInput | Deliver) -> bool:
+    def _is_forbidden(self, pid: int, before: Node, input: ModelInput | Deliver, is_ignored: bool) -> bool:
         bounds = self.bounds
         if isinstance(input, Deliver) and ((pid, input.sender) in bounds.cut or (input.sender, pid) in bounds.cut):
             return True
-        if isinstance(input, core.ElectionTimeout) or is_delivery(input, core.TimeoutNow):
+        if isinstance(input, core.ElectionTimeout) or (is_delivery(input, core.TimeoutNow) and not is_ignored):
             term = term_during(before, input)
             return term > bounds.terms or bounds.candidates.get(term, pid) != pid
         return False
@@ -239,14 +242,12 @@ def term_during(before: Node, input: ModelInput | Deliver) -> int:
 
 
 def answered_in(before: Node, step: Step) -> tuple[tuple[int, int], ...]:
-    """Return the reads that the step answers, each with the server's applied index."""
-    ready = [output.request_id for output in step.outputs if isinstance(output, core.ReadReady)]
-    if not ready:
-        return ()
-    reached = [output.index for output in step.outputs if isinstance(output, core.Apply)]
-    reached += [output.snapshot.last_included_index for output in step.outputs if isinstance(output, core.Restore)]
-    applied = max([before.server.commit_index, *reached])
-    return tuple((request_id, applied) for request_id in ready)
+    """Return the reads that the step answers, each with the number of entries that are applied at that moment."""
+    return tuple(
+        (output.request_id, len(applied_after(before.applied, step.outputs[:position])))
+        for position, output in enumerate(step.outputs)
+        if isinstance(output, core.ReadReady)
+    )
 
 
 def answered(reads: tuple[Read, ...], number: int, commit_index: int) -> tuple[Read, ...]:

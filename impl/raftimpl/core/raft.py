@@ -15,6 +15,7 @@ from raftimpl.core.types import *
 from raftspec.quorum import greatest_index_held_by, majority
 
 MAX_SERVERS = 9
+MAX_APPEND_BYTES = 1 << 20
 
 
 class Raft:
@@ -28,7 +29,7 @@ class Raft:
         self,
         servers: int,
         max_append_entries: int = 64,
-        max_append_bytes: int = 1 << 20,
+        max_append_bytes: int = MAX_APPEND_BYTES,
         spares: int = 0,
         pre_vote: bool = False,
     ) -> None:

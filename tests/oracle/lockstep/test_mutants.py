@@ -19,9 +19,9 @@ HARMLESS = [name for name, mutant in MUTANTS.items() if mutant.violates is None]
 NOT_EXERCISED = [
     name
     for name, mutant in MUTANTS.items()
-    if mutant.violates and (mutant.bounds.compactions or mutant.bounds.transfers or mutant.bounds.quorum_timeouts)
+    if mutant.refused and (mutant.bounds.compactions or mutant.bounds.quorum_timeouts or mutant.bounds.pre_vote)
 ]
-"""Nothing in the protocol asks a server to compact its log, to hand over or to step aside."""
+"""Nothing in the protocol asks a server to compact its log or to step aside, or says that it hears a leader."""
 
 UNSEEN = ["count-learners"]
 """Not found with seed 1, but with others."""

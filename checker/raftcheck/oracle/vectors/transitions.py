@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from raftcheck.explore import Progress, explore
 from raftcheck.model import ModelError, Step, always_step
 from raftcheck.raft.bounds import Bounds
-from raftcheck.raft.process import Crash, Node, core_input, disk_after
+from raftcheck.raft.process import Announcement, Crash, Node, core_input, disk_after
 from raftcheck.raft.system import raft_system
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
@@ -49,11 +49,11 @@ def transitions(bounds: Bounds, progress: Callable[[Progress], None] | None = No
     if result.verdict != "holds":
         raise ModelError(f"the exploration did not end ({result.limit}); choose smaller bounds")
     raft = bounds.raft()
-    return [transition(raft, node, input) for node, input in taken]
+    return [transition(raft, node, input) for node, input in taken if not isinstance(input, Announcement)]
 
 
 def transition(raft: Raft, node: Node, input: Any) -> Transition:
-    input = Restart(node.disk) if isinstance(input, Crash) else core_input(node.server, input)
+    input = Restart(node.disk) if isinstance(input, Crash) else core_input(node, input)
     return Transition(node.server, input, *execute(raft, node.server, input))
 
 

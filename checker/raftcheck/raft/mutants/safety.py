@@ -1,71 +1,13 @@
-"""Bugs that real implementations of Raft had, each as one changed rule, and harmless changes that must pass."""
-
-import re
-from collections.abc import Callable
-from dataclasses import dataclass
+"""Mutants that lose, change or hide committed entries, or break an invariant on the way there."""
 
 from msgspec.structs import replace
 
-from raftcheck.model import ModelError
 from raftcheck.raft.bounds import Bounds
+from raftcheck.raft.mutants.catalogue import NEXT_INDEX, READS, mutant
 from raftcheck.raft.process import saved, whole
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persist_change
 from raftspec.quorum import greatest_index_held_by
-
-
-@dataclass(frozen=True)
-class Mutant:
-    """A changed rule.
-
-    - `violates`: the property that it breaks, None if it is harmless.
-    - `bounds`: where a shortest example exists.
-    - `source`: the public record of the bug.
-    - `refused`: the action of the specification that it claims and that is refused to it.
-    - `invisible`: why a harmful one takes only steps that the specification allows.
-    """
-
-    name: str
-    variant: type[Raft]
-    violates: str | None
-    bounds: Bounds
-    source: str
-    refused: str | None = None
-    invisible: str = ""
-
-    @property
-    def description(self) -> str:
-        """The changed rule, in one sentence."""
-        return (self.variant.__doc__ or "").splitlines()[0]
-
-
-READS = "reads are not in the specification"
-NEXT_INDEX = "next_index is not in the specification: safety does not depend on it"
-
-PROGRESS = "the specification is about safety, not about progress"
-
-MUTANTS: dict[str, Mutant] = {}
-
-
-def mutant_named(name: str) -> Mutant:
-    """Return the mutant with that name. Raises ModelError, listing the names, if there is none."""
-    if name not in MUTANTS:
-        raise ModelError(f"there is no mutant {name!r}; there are: {', '.join(MUTANTS)}")
-    return MUTANTS[name]
-
-
-def mutant(
-    violates: str | None, bounds: Bounds, source: str, refused: str | None = None, invisible: str = ""
-) -> Callable[[type[Raft]], type[Raft]]:
-    """Add the changed rule to MUTANTS; HalfRoundedUp becomes "half-rounded-up"."""
-
-    def add(variant: type[Raft]) -> type[Raft]:
-        name = re.sub("(?<!^)(?=[A-Z])", "-", variant.__name__).lower()
-        MUTANTS[name] = Mutant(name, variant, violates, bounds, source, refused, invisible)
-        return variant
-
-    return add
-
 
 # Elections
 
@@ -124,6 +66,16 @@ class HalfRoundedUp(Raft):
 
     def quorum(self, voters: int) -> int:
         return (voters + 1) // 2
+
+
+@mutant("Election Safety", Bounds(terms=1, entries=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
+class StickyServerGrantsVotes(Raft):
+    """A server that hears a leader answers candidates, and says yes instead of no."""
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        if self.ignores_candidate(input) and isinstance(input.message, core.RequestVote):
+            return core.Step(state, (core.Send(input.sender, core.RequestVoteResponse(input.message.term, True)),))
+        return super().handle_message(state, input)
 
 
 # Durability
@@ -277,6 +229,17 @@ class MatchGoesBack(Raft):
         return acknowledged
 
 
+@mutant("Next Index Follows Match Index", Bounds(terms=2, entries=0), "little-raft #18", invisible=NEXT_INDEX)
+class EveryRejectionBacksUp(Raft):
+    """Each rejection lowers next_index, also a repeated one."""
+
+    def handle_rejection(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        lower = core.with_item(state.next_index, follower, state.next_index[follower] - 1)
+        return core.Step(replace(state, next_index=lower) if response.index else state)
+
+
 # Snapshots
 
 
@@ -365,6 +328,19 @@ class ForgetSnapshot(Raft):
 
     def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
         return super().start(server, replace(disk, log=core.Log(disk.log.entries)))
+
+
+@mutant(
+    "Refines the Specification",
+    Bounds(terms=2, entries=1, heartbeats=1, compactions=1, candidates={1: 0, 2: 1}),
+    "hashicorp/raft #697",
+    "HandleAppendEntries",
+)
+class SnapshotKeepsConflict(Raft):
+    """Entries survive an installed snapshot although the log conflicts with it."""
+
+    def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
+        return log.compacted_to(snapshot)
 
 
 # Members
@@ -501,99 +477,35 @@ class ReadWithoutConfirming(Raft):
         return True
 
 
-# Availability: no safety property breaks, but a majority can never commit a write again
-
-PRE_VOTE = Bounds(terms=2, entries=0, pre_vote=True)
-
-
-@mutant("Availability", PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=PROGRESS)
-class PreVoteKeepsTerm(Raft):
-    """A pre-vote does not spread a newer term: the longer log and the later term refuse each other forever."""
-
-    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
-        request = input.message
-        if not isinstance(request, core.RequestPreVote):
-            return super().handle_message(state, input)
-        is_granted = request.term >= state.current_term and self.is_log_up_to_date(request, state.log)
-        response = core.Send(input.sender, core.PreVoteResponse(request.term, vote_granted=True))
-        return core.Step(state, (response,) if is_granted else ())
-
-
-@mutant("Availability", PRE_VOTE, "canonical/raft #279", invisible=PROGRESS)
-class PreVoteInOldTerm(Raft):
-    """A server does not adopt the newer term of a pre-vote, so it grants no pre-vote that counts."""
-
-    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
-        is_pre_vote = isinstance(input.message, core.RequestPreVote | core.PreVoteResponse)
-        is_ignored = is_pre_vote and input.message.term > state.current_term
-        return core.Step(state) if is_ignored else super().handle_message(state, input)
-
-
-@mutant("Availability", PRE_VOTE, "hashicorp/raft #606 and #609", invisible=PROGRESS)
-class StaysWithDeadLeader(Raft):
-    """A server refuses pre-votes while it knows a leader, and knows it forever."""
-
-    def request_pre_votes(self, state: core.ServerState) -> core.Step:
-        after, outputs = super().request_pre_votes(state)
-        return core.Step(replace(after, leader_id=state.leader_id), outputs)
-
-    def handle_request_pre_vote(self, state: core.ServerState, sender: int, request: core.RequestPreVote) -> core.Step:
-        return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else core.Step(state)
-
-
-@mutant("Availability", Bounds(servers=2, terms=2, entries=0), "RaftOS #30", invisible=PROGRESS)
-class CommitScanStops(Raft):
-    """A leader commits nothing while the next entry is of an earlier term."""
-
-    def leader_commit_index(self, state: core.ServerState) -> int:
-        is_old = any(entry.term != state.current_term for entry in state.log.after(state.commit_index, 1))
-        return state.commit_index if is_old else super().leader_commit_index(state)
-
-
 @mutant(
-    "Availability",
-    Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True),
-    "raft-rs #57, etcd PR #10998",
-    invisible=PROGRESS,
+    "Linearizable Reads",
+    Bounds(
+        terms=2,
+        entries=0,
+        reads=1,
+        changes=1,
+        spares=1,
+        learners=True,
+        candidates={1: 0, 2: 1},
+        cut=((0, 2), (1, 3), (2, 3)),
+    ),
+    "hashicorp/raft #308, moved from the lease to ReadIndex",
+    invisible=READS,
 )
-class LearnerRefusesVote(Raft):
-    """A server that has not heard of its promotion refuses to vote."""
+class LearnerConfirmsLeader(Raft):
+    """The answer of a learner confirms the leader."""
 
-    def handle_request_vote(self, state: core.ServerState, candidate: int, request: core.RequestVote) -> core.Step:
-        is_voter = state.id in self.configuration(state).voters
-        return super().handle_request_vote(state, candidate, request) if is_voter else core.Step(state)
-
-
-# Harmless
+    def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
+        members = self.configuration(state)
+        answered = {state.id, *(s for s, acked in enumerate(state.acked_round) if acked >= read.read_round)}
+        return len(answered & members.members) >= self.quorum(len(members.voters))
 
 
-@mutant(None, Bounds(terms=2, entries=0), "a legal choice")
-class VoteOnlyOnce(Raft):
-    """A voter does not repeat its vote for the same candidate."""
+@mutant("Linearizable Reads", Bounds(terms=1, entries=0, reads=1), "thesis 6.4", invisible=READS)
+class ReadLocallyWithoutLeader(Raft):
+    """A server that knows no leader answers linearizable reads from its own state."""
 
-    def has_vote_for(self, state: core.ServerState, candidate: int) -> bool:
-        return state.voted_for is None
-
-
-@mutant(None, Bounds(terms=3, entries=0, transfers=1), "any server may start an election at any time")
-class ObeyOldTimeoutNow(Raft):
-    """A server also starts an election if the leader of an earlier term requested it."""
-
-    def obeys_timeout_now(self, state: core.ServerState, request: core.TimeoutNow) -> bool:
-        return True
-
-
-@mutant(None, Bounds(terms=2, entries=0, transfers=1), "thesis 3.10: its step 2 only saves time")
-class TransferToAnyone(Raft):
-    """A leader transfers leadership to a follower that lacks entries, which then loses the election."""
-
-    def may_take_over(self, state: core.ServerState, follower: int) -> bool:
-        return True
-
-
-@mutant(None, Bounds(servers=2, terms=3, entries=1), "section 5.3")
-class BackUpOneByOne(Raft):
-    """A leader ignores the conflict hint and decreases next_index by one (the paper's simple rule)."""
-
-    def next_index_after_rejection(self, state: core.ServerState, response: core.AppendEntriesResponse) -> int:
-        return response.index
+    def to_leader(self, state: core.ServerState, request: core.ClientMessage) -> core.Step:
+        if state.leader_id is None and isinstance(request, core.ReadIndexRequest):
+            return core.Step(state, (core.ReadReady(request.request_id),))
+        return super().to_leader(state, request)
