@@ -1,7 +1,8 @@
 """A reader for EDN (Extensible Data Notation) that reports the line of each value and reads one value at a time.
 
 Keywords, symbols and characters become `Name`s, vectors and lists tuples, maps dicts, sets frozensets. A tagged map,
-such as a Clojure record (`#jepsen.history.Op{...}`), becomes a map; any other tagged value a pair of tag and value.
+such as a Clojure record (`#jepsen.history.Op{...}`), becomes a map; within another value, it keeps its tag under the
+key `#`. Any other tagged value becomes a pair of tag and value.
 """
 
 import json
@@ -38,6 +39,7 @@ RATIO = re.compile(r"[+-]?\d{1,400}/[1-9]\d{0,399}")
 CONSTANTS = {"nil": None, "true": True, "false": False}
 CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 MAX_DEPTH = 64
+TAG = Name("#")
 
 Token = tuple[str, str]
 
@@ -120,8 +122,7 @@ class EdnReader:
             case "close":
                 raise self._lines.error(f"unexpected {text}")
             case "tag":
-                value = self._value(self._next(depth), depth + 1)
-                return value if isinstance(value, dict) else (Name(text), value)
+                return self._tagged(text, depth)
             case "string" if "\\" not in text:
                 return text[1:-1]
             case "string":
@@ -132,6 +133,12 @@ class EdnReader:
             case "atom":
                 return self._atom(text)
         return Name(text)
+
+    def _tagged(self, tag: str, depth: int) -> Any:
+        value = self._value(self._next(depth), depth + 1)
+        if not isinstance(value, dict):
+            return Name(tag), value
+        return {TAG: Name(tag), **value} if depth else value
 
     def _collection(self, opening: str, depth: int) -> Any:
         items = []
@@ -169,9 +176,11 @@ class EdnReader:
 def edn_value(text: str) -> Hashable:
     """Parse a single value. Raises ValueError if the text is invalid or has several."""
     try:
-        items = list(EdnReader(Lines("EDN", BytesIO(f"[{text}\n]".encode(errors="replace")))).items())
+        items = list(EdnReader(Lines("EDN", BytesIO(f"[[{text}\n]]".encode(errors="replace")))).items())
     except UnreadableError as error:
         raise ValueError(error.what) from error
     if len(items) != 1:
-        raise ValueError(f"found {len(items)} values instead of one")
-    return to_hashable(items[0])
+        raise ValueError("unexpected ]")
+    if len(values := items[0]) != 1:
+        raise ValueError(f"found {len(values)} values instead of one")
+    return to_hashable(values[0])

@@ -16,8 +16,9 @@ A *record* is {"value": ..., "version": ..., "create_revision": ..., "mod_revisi
 """
 
 import operator
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from math import inf
 from typing import Annotated, Any, Literal, NamedTuple
 
@@ -41,6 +42,11 @@ SIGNS: dict[str, Callable[[Any, Any], bool]] = {
 
 FIRST_REVISION = 1
 """The revision of an empty store."""
+
+UNROUNDED = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
+
+MAX_DIGITS = 400
+"""Larger decimals keep their exponent: 1e999999999 would fill the memory."""
 
 
 @dataclass(frozen=True)
@@ -88,9 +94,11 @@ class Etcd(Model):
     def check(self, operation: Operation, result: Any) -> None:
         recorded = result.result if isinstance(result, ResultAtRevision) else result
         try:
-            request_of(operation)
+            request = request_of(operation)
             if recorded is not UNKNOWN:
-                converted(recorded, RESULTS[operation.function])
+                found = converted(recorded, RESULTS[operation.function])
+                if operation.function == "txn" and found.responses:
+                    require_own_fields(request.success if found.succeeded else request.failure, found.responses)
         except ValueError as error:
             raise ValueError(f"invalid {operation} -> {text_of(recorded)}: {error}") from error
 
@@ -140,6 +148,8 @@ class Etcd(Model):
         store: InitialStore = converted(initial, InitialStore)
         records = {}
         for record in store.records:
+            if record.key in records:
+                raise ValueError(f"the key {text_of(record.key)} has two records")
             numbers = {name: getattr(record, name) for name in self._numbers}
             lacking = [name for name, number in numbers.items() if number is UNSET]
             if lacking:
@@ -326,7 +336,34 @@ class Request(NamedTuple):
 
 def converted(value: Any, kind: Any) -> Any:
     """Return a value of a history as a type. Raises ValueError if it is invalid."""
-    return msgspec.convert(from_hashable(value), kind, dec_hook=lambda kind, value: kind(spec.document(value)))
+    return msgspec.convert(from_hashable(value), kind, dec_hook=lambda kind, value: kind(document_of(value)))
+
+
+def document_of(value: Any) -> spec.Document:
+    """Return the canonical text of a value. As in the other models, 1.0 is 1, and a decimal keeps all its digits."""
+    match value:
+        case list():
+            return f"[{','.join(map(document_of, value))}]"
+        case dict() if all(isinstance(key, str) for key in value):
+            return "{" + ",".join(f"{spec.document(key)}:{document_of(value[key])}" for key in sorted(value)) + "}"
+        case float() if value.is_integer():
+            return str(int(value))
+        case Decimal() if value.is_finite():
+            is_whole = value.adjusted() < MAX_DIGITS and value == value.to_integral_value()
+            return str(int(value) if is_whole else value.normalize(UNROUNDED))
+    return spec.document(value)
+
+
+def require_own_fields(branch: Sequence[spec.Operation], responses: Sequence[InnerResult | None]) -> None:
+    """Raise ValueError if a response in a transaction has a field of another function, which nothing would compare."""
+    if len(branch) != len(responses):
+        return  # a wrong result, not an invalid one
+    for wanted, response in zip(branch, responses, strict=True):
+        function = type(wanted).__name__.lower()
+        own = {"get": RecordResult, "put": PutResult, "delete": DeleteResult}[function].__struct_fields__
+        for name in InnerResult.__struct_fields__:
+            if name not in own and getattr(response, name, UNSET) is not UNSET:
+                raise ValueError(f"the response to {function} has no field `{name}`")
 
 
 def request_of(operation: Operation) -> Request:
@@ -345,6 +382,8 @@ def single_of(function: str, key: Hashable, value: Any) -> spec.Operation:
     """Return an operation of the specification. Raises ValueError if it is invalid."""
     if not isinstance(key, str):
         raise ValueError(f"{function} needs a string as its key, not {text_of(key)}")
+    if value is not None and function in ("get", "delete", "list"):
+        raise ValueError(f"expected no value of {function}, not {text_of(value)}")
     match function:
         case "get":
             return spec.Get(key)

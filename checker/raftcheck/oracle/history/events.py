@@ -4,12 +4,14 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field
 from enum import Enum
-from typing import Any, Literal
+from typing import Any, Literal, get_args
 
 from raftcheck.oracle.history.values import name_of, same, short_text, text_of
 from raftcheck.oracle.judgement import UnreadableError
 
 EventType = Literal["invoke", "ok", "fail", "info"]
+
+EVENT_TYPES = get_args(EventType)
 
 
 class Unknown(Enum):
@@ -143,6 +145,8 @@ def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHisto
     pending: dict[Hashable, tuple[int, ClientEvent]] = {}
     for event in events:
         try:
+            if event.type not in EVENT_TYPES:
+                raise ValueError(f"invalid type {event.type!r}: expected {', '.join(EVENT_TYPES)}")
             if event.type != "invoke":
                 history.add(*invocation_of(event, pending), history.events, event)
             elif event.process in pending:
@@ -174,7 +178,7 @@ def invocation_of(event: ClientEvent, pending: dict[Hashable, tuple[int, ClientE
     invoked, invocation = pending.pop(event.process)
     for name in ("function", "key", "value"):
         ours, theirs = getattr(invocation, name), getattr(event, name)
-        if theirs is not None and theirs is not ours and theirs != "" and not same(ours, theirs):
+        if theirs is not None and theirs is not ours and not same(ours, theirs):
             raise ValueError(
                 f"process {process_text(event.process)} completes {text_of(theirs)}, but invoked {text_of(ours)} "
                 f"in line {invocation.line}"

@@ -20,11 +20,20 @@ import json
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import count
-from typing import Any, get_args
+from typing import Any
 
 from raftcheck.oracle.history.edn import EdnReader, edn_value
-from raftcheck.oracle.history.events import SILENT, ClientEvent, ClientHistory, EventType, found_empty
-from raftcheck.oracle.history.values import name_of, number_of, short_text, text_of, to_hashable
+from raftcheck.oracle.history.events import EVENT_TYPES, SILENT, ClientEvent, ClientHistory, EventType, found_empty
+from raftcheck.oracle.history.values import (
+    Name,
+    json_object,
+    name_of,
+    number_of,
+    same,
+    short_text,
+    text_of,
+    to_hashable,
+)
 from raftcheck.oracle.lines import Lines
 
 REGISTER_LINE = re.compile(
@@ -36,12 +45,26 @@ TIMED_OUT = ":timed-out"
 WITHOUT_OUTCOME = {("info", "write"), ("info", "cas"), ("info", "read"), ("fail", "read")}
 
 TEXT_LINE = re.compile(r"(?:.*? jepsen\.[\w.-]+:? (?:- )?)?((?:\d+|:nemesis)\s+:(?:invoke|ok|fail|info)\s.*)")
+DAMAGED_TEXT_LINE = re.compile(
+    r"\s:(invoke|ok|fail|info)\s+:({})(\s|$)|\t:(invoke|ok|fail|info)(\t|$)".format(
+        "|".join(["read", "get", "cas", "txn", "dequeue", "drain", *SILENT])
+    )
+)
 PORCUPINE_LINE = re.compile(
     r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
 )
 
 READS = frozenset({"read", "get", "dequeue", "drain"})
 """Functions whose completion has its result in :value."""
+
+FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index"})
+"""The keys of an event that matter."""
+
+JSON = json.JSONDecoder(
+    object_pairs_hook=json_object,
+    parse_float=number_of,
+    parse_constant=lambda text: Name(f"##{text}".removesuffix("inity")),  # as in EDN; a float NaN never equals itself
+)
 
 
 def shortened(text: str) -> str:
@@ -91,7 +114,8 @@ def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
     """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
 
     def items() -> Iterator[tuple[int, Any]]:
-        text, decoder, gap = "\n".join(lines).rstrip(), json.JSONDecoder(parse_float=number_of), re.compile(r"[^\s,]")
+        text = "\n".join(lines).rstrip()
+        gap = re.compile(r"[^\s,]")
         line, start = skipped + 1, 0
         end = text.index("[") + 1 if text.lstrip().startswith("[") and text.endswith("]") else 0
         text = text[:-1] if end else text
@@ -101,12 +125,12 @@ def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
         while found := gap.search(text, end):
             line, start = line + text.count("\n", start, found.start()), found.start()
             try:
-                item, end = decoder.raw_decode(text, start)
+                item, end = JSON.raw_decode(text, start)
                 to_hashable(item)
             except (ValueError, RecursionError) as error:
                 raise lines.error(f"invalid JSON: {error}", line) from error
-            if isinstance(item, dict) and item.get("f") in tuple(READS) and "result" in item and not item.get("value"):
-                raise lines.error('expected the result of a read in "value"; "result" is of --format json', line)
+            if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
+                raise lines.error('"revision" and "serializable" need --format json, with one object a line', line)
             yield next(numbers) if is_one_line else line, item
 
     skipped = max(0, lines.number - 1)
@@ -119,9 +143,7 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
     def items() -> Iterator[tuple[int, Any]]:
         for line in filter(str.strip, lines):
             found = TEXT_LINE.fullmatch(line.lstrip())
-            if not found and re.search(
-                r"\s:(invoke|ok|fail|info)\s+:(read|write|cas|txn)\s|\t:(invoke|ok|fail|info)\t", line
-            ):
+            if not found and DAMAGED_TEXT_LINE.search(line):
                 raise lines.error(f"expected a process, a type, a function and a value, not {shortened(line)}")
             if not found or found[1].startswith(":"):
                 history.notes["lines that are no events of clients"] += 1
@@ -150,6 +172,8 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, A
             if not is_pair(pair):
                 problem = f"expected a value [key value] as in other operations, not {short_text(pair, 60)}"
                 raise lines.error(problem, event.line)
+            if event.key is not None and not same(event.key, pair[0]):
+                raise lines.error(f"the :key {short_text(event.key, 60)} differs from that in the :value", event.line)
             event.key, event.value = pair
         yield with_result(lines, event)
 
@@ -166,18 +190,28 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
 
     for event in events():
         shown = event.result if event.function == "get" else event.value
-        is_request = (event.type, event.function) == ("invoke", "get")
-        if not isinstance(event.key, str) or not (is_request or isinstance(shown, str)):
+        needs_text = event.type == "ok" or (event.type == "invoke" and event.function != "get")
+        if not isinstance(event.key, str) or (needs_text and not isinstance(shown, str)):
             problem = f"the key and the value of {event.function} must be strings"
             raise lines.error(f"invalid event of a Porcupine key-value log: {problem}", event.line)
+        if event.type == "ok" and event.value == "":
+            event.value = None  # Porcupine's responses to writes need not repeat the value
         yield event
+
+
+def fields_of(lines: Lines, line: int, item: Any) -> dict[str | None, Any]:
+    """Return the fields of an event by their names."""
+    if not isinstance(item, dict):
+        raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
+    fields = {name_of(key): to_hashable(value) for key, value in item.items()}
+    if len(fields) < len(item) and sum(name_of(key) in FIELDS for key in item) > len(FIELDS & fields.keys()):
+        raise lines.error('an event has a duplicate key, such as :value and "value"', line)
+    return fields
 
 
 def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> ClientEvent | None:
     """Return the event in a map, with its :value unchanged. None if it is not from a client."""
-    if not isinstance(item, dict):
-        raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
-    fields = {name_of(key): to_hashable(value) for key, value in item.items()}
+    fields = fields_of(lines, line, item)
     value = fields.get("value")
     has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
     if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
@@ -186,11 +220,11 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
     if missing:
         raise lines.error(f"an event needs :process, :type and :f, but this one has no :{', :'.join(missing)}", line)
     process, kind, function = fields["process"], name_of(fields["type"]), name_of(fields["f"])
-    if kind not in get_args(EventType):
-        expected = ", :".join(get_args(EventType))
+    if kind not in EVENT_TYPES:
+        expected = ", :".join(EVENT_TYPES)
         raise lines.error(f"invalid :type {text_of(fields['type'])}: expected :{expected}", line)
     if isinstance(process, bool) or not isinstance(process, int):
-        if kind == "ok" and name_of(process) != "nemesis":
+        if kind != "info" and name_of(process) != "nemesis":
             raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
         history.notes[f"events of {text_of(process)}, which is no client"] += 1
         return None
@@ -235,6 +269,9 @@ def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
         if event.type == "invoke" and isinstance(event.value, tuple) and has_nil(event.value):
             asked = f"{event.function} {text_of(event.value)}"
             raise lines.error(f"no model supports {asked}: the value of a {event.function} must be nil", event.line)
+        if event.type == "ok" and event.result is not None and not same(event.result, event.value):
+            problem = f'expected the result of {event.function} in "value"; "result" is of --format json'
+            raise lines.error(problem, event.line)
         event.value, event.result = None, event.value if event.type == "ok" else None
     elif event.type == "ok" and event.function == "cas":
         event.result = True if event.result is None else event.result

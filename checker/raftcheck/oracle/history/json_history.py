@@ -6,18 +6,22 @@
 The first line may have the initial value: {"schema": "raftproof/history/1", "initial": {...}}.
 """
 
+import json
 from collections.abc import Hashable, Iterator
+from decimal import Decimal
 from typing import Annotated, Any, Literal
 
 import msgspec
 from msgspec import Meta
 
 from raftcheck.oracle.history.events import UNKNOWN, ClientEvent, ClientHistory, found_empty
-from raftcheck.oracle.history.values import ResultAtRevision, from_hashable, number_of, to_hashable
+from raftcheck.oracle.history.values import ResultAtRevision, from_hashable, json_object, number_of, to_hashable
 from raftcheck.oracle.lines import Lines
 
 READS = frozenset({"read", "get", "list"})
-"""Functions whose ok needs a result."""
+
+TAKES = frozenset({"dequeue", "drain"})
+"""Like reads, their ok needs a result."""
 
 
 class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -51,28 +55,33 @@ EVENT = msgspec.json.Decoder(JsonEvent, float_hook=number_of)
 HEADER = msgspec.json.Decoder(JsonHeader, float_hook=number_of)
 VALUE = msgspec.json.Decoder(float_hook=number_of)
 
+EXACT = json.JSONDecoder(object_pairs_hook=json_object, parse_float=Decimal)
+"""A second pass for two things that msgspec loses: duplicate keys, and the nanoseconds of a time."""
+
 
 def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a history, and set its initial value. Raises UnreadableError for an invalid event."""
     latest = None
     for line in filter(str.strip, lines):
         try:
-            first = msgspec.json.decode(line) if lines.number == 1 else None
+            first = VALUE.decode(line) if lines.number == 1 else None
             if isinstance(first, dict) and "schema" in first and "type" not in first:
                 initial = HEADER.decode(line).initial
+                EXACT.decode(line)
                 history.initial = UNKNOWN if initial is None else to_hashable(initial)
                 continue
             read = EVENT.decode(line)
+            time = EXACT.decode(line).get("time")
             value, result = to_hashable(read.value), None if read.result is msgspec.UNSET else to_hashable(read.result)
         except (msgspec.DecodeError, RecursionError, ValueError) as error:
             raise lines.error(f"invalid event of a JSON history: {error}") from error
         fault = fault_of(read)
         if fault:
             raise lines.error(fault)
-        if read.time is not None:
-            if latest is not None and read.time < latest:
-                raise lines.error(f"the time goes back from {latest:g} to {read.time:g}: sort the events by time")
-            latest = read.time
+        if time is not None:
+            if latest is not None and time < latest:
+                raise lines.error(f"the time goes back from {latest} to {time}: sort the events by time")
+            latest = time
         yield ClientEvent(
             "ok" if found_empty(read.type, read.f, read.error) else read.type,
             read.process,
@@ -90,7 +99,7 @@ def fault_of(read: JsonEvent) -> str:
     """Return which field of an event is missing or unexpected; "" if none is."""
     if read.type != "ok" and (read.result not in (None, msgspec.UNSET) or read.revision is not None):
         return f"unexpected result or revision in {read.type}: only ok has them"
-    if read.type == "ok" and read.f in READS and read.result is msgspec.UNSET:
+    if read.type == "ok" and read.f in READS | TAKES and read.result is msgspec.UNSET:
         return f'an ok {read.f} needs a "result": null for no value'
     if read.serializable and read.type != "invoke":
         return '"serializable" is only allowed in the invocation'
@@ -102,7 +111,9 @@ def fault_of(read: JsonEvent) -> str:
 def json_value(text: str) -> Hashable:
     """Parse a value in JSON. Raises ValueError if it is invalid."""
     try:
-        return to_hashable(VALUE.decode(text))
+        value = VALUE.decode(text)
+        EXACT.decode(text)
+        return to_hashable(value)
     except (msgspec.DecodeError, UnicodeError, RecursionError) as error:
         raise ValueError(str(error)) from error
 

@@ -31,7 +31,7 @@ from raftcheck.oracle.history.formats import ALIASES, FORMATS, MODELS, format_of
 from raftcheck.oracle.history.jepsen import shortened
 from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
 from raftcheck.oracle.history.search import HistoryPart, ModelSteps, SearchResult, parts_of, search_all
-from raftcheck.oracle.history.values import COLLECTIONS, short_text, text_of, to_hashable
+from raftcheck.oracle.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 from raftcheck.oracle.judgement import Judgement, Rejection, UnreadableError
 from raftcheck.oracle.lines import open_lines
 
@@ -177,6 +177,7 @@ def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str
             yield call.line, f"it does not support the operation {call.operation.function!r}"
         try:
             model.check(call.operation, call.result)
+            require_nothing_ignored(model, call)
         except ValueError as error:
             yield call.completion_line or call.line, str(error)
         value: Any = call.operation.value
@@ -186,6 +187,17 @@ def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str
         value = model.seen(call.operation, call.result)
         if isinstance(value, COLLECTIONS) and type(value) not in written:
             yield call.completion_line, f"it does not support the result {shortened(text_of(value))} without its write"
+
+
+def require_nothing_ignored(model: Model, call: ClientCall) -> None:
+    """Raise ValueError if an operation has an argument or a result at which the model does not look."""
+    function = call.operation.function
+    value = call.operation.value
+    if function in model.without_value and value is not None:
+        raise ValueError(f"expected no value of {function}, not {short_text(value)}")
+    is_acknowledgement = call.result is True or (name_of(call.result) or "").lower() == "ok" or same(call.result, value)
+    if function in model.blind and call.result not in (None, UNKNOWN) and not is_acknowledgement:
+        raise ValueError(f"expected no result of {function}, not {short_text(call.result)}")
 
 
 def with_anomaly(

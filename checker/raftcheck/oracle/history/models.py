@@ -41,6 +41,12 @@ class Model:
     needs_search: ClassVar[bool] = True
     """False if `anomalies` finds all violations."""
 
+    without_value: ClassVar[frozenset[str]] = frozenset()
+    """Functions whose values `step` ignores. A history may not give them one."""
+
+    blind: ClassVar[frozenset[str]] = frozenset()
+    """Functions whose results `step` ignores. A history may only acknowledge them."""
+
     together: str = ""
     """Why all operations must be judged together; "" if keys can be judged separately."""
 
@@ -86,7 +92,8 @@ class Model:
 
     def observes(self, call: ClientCall) -> bool:
         """Return whether the outcome of a completed operation depends on the state."""
-        return call.result is not None or call.operation.function not in SILENT - {"acquire"}
+        function = call.operation.function
+        return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
     def stale_anomalies(self, history: ClientHistory) -> Iterator[Anomaly]:
         """Yield violations by reads that may return old data, but no other data."""
@@ -126,6 +133,8 @@ class SingleValueModel(Model):
     the value. `unit` is the word for a key or register in the report.
     """
 
+    without_value = frozenset({"read", "get", "delete"})
+    blind = frozenset({"write", "put", "append"})
     reads = ""
     unit = ""
 

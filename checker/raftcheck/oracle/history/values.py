@@ -4,7 +4,8 @@ Numbers, strings and None stay as they are. Lists become tuples, mappings `Items
 """
 
 import json
-from collections.abc import Hashable, Mapping
+from collections import Counter
+from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
 from functools import partial
@@ -60,6 +61,15 @@ def number_of(text: str, may_be_double: bool = True) -> float | Decimal:
     rounded = float(text)
     is_same = exact == Decimal(repr(rounded)) or (may_be_double and exact == Decimal(f"{rounded:.17g}"))
     return rounded if is_same else exact
+
+
+def json_object(pairs: Sequence[tuple[str, Any]]) -> dict[str, Any]:
+    """Return a JSON object. Raises ValueError for a duplicate key, of which decoders keep only the last value."""
+    fields = dict(pairs)
+    if len(fields) < len(pairs):
+        key, _ = Counter(key for key, _ in pairs).most_common(1)[0]
+        raise ValueError(f"an object has the duplicate key {short_text(key, 60)}")
+    return fields
 
 
 def to_hashable(value: Any, levels: int = MAX_LEVELS) -> Hashable:

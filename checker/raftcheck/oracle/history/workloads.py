@@ -10,7 +10,7 @@ from typing import Any
 
 from raftcheck.oracle.history.events import UNKNOWN, ClientCall, Operation
 from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter
-from raftcheck.oracle.history.values import Items, distinct, name_of, same, short_text
+from raftcheck.oracle.history.values import Items, ResultAtRevision, distinct, name_of, same, short_text
 
 MAX_COMPARED = 32
 """Elements at the end of a queue that a new one is compared with."""
@@ -33,6 +33,7 @@ class Mutex(Model):
 
     name = "mutex"
     functions = frozenset({"acquire", "release"})
+    blind = frozenset({"release"})
 
     def initial(self) -> State:
         return "free"
@@ -50,6 +51,8 @@ class Workload(Model):
     """A model with invariants, whose state is `first` at the beginning."""
 
     consistencies = (LINEARIZABLE, INVARIANTS)
+    without_value = frozenset({"read", "dequeue", "drain"})
+    blind = frozenset({"add", "enqueue", "transfer"})
 
     def __init__(self, first: Any) -> None:
         self.first = first
@@ -166,7 +169,9 @@ class Queue(Workload):
     def check(self, operation: Operation, result: Any) -> None:
         if operation.function == "enqueue":
             require(operation.value is not None, "an element", None)
-        elif operation.function != "dequeue":
+        elif operation.function == "dequeue":
+            require(not isinstance(result, ResultAtRevision), "no revision", result)
+        else:
             require(isinstance(result, tuple), "a list", result)
 
     def lacks_evidence(self, calls: Sequence[ClientCall], consistency: str) -> str:
@@ -321,6 +326,8 @@ class Bank(Workload):
     def check(self, operation: Operation, result: Any) -> None:
         if operation.function == "read":
             require(isinstance(result, Items | tuple), "a map or a list of balances", result)
+            is_unique = not isinstance(result, Items) or len(balances(result)) == len(result.pairs)
+            require(is_unique, "one balance for each account", result)
         else:
             fields = balances(operation.value) if isinstance(operation.value, Items) else {}
             is_valid = {"from", "to"} <= fields.keys() and type(fields.get("amount")) is int
