@@ -18,7 +18,7 @@ def edn_of(operations: str) -> str:
     lines = []
     for process, operation in enumerate(operations.split("; ")):
         outcome, function, value = operation.split(" ", 2)
-        argument = "nil" if function in ("read", "dequeue", "drain") else value
+        argument = "nil" if function in ("read", "get", "dequeue", "drain") else value
         lines.append(f"{{:process {process} :type :invoke :f :{function} :value {argument}}}")
         lines.append(f"{{:process {process} :type :{outcome} :f :{function} :value {value}}}")
     return "\n".join(lines)

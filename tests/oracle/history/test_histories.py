@@ -33,7 +33,7 @@ TABLE: list[tuple[str, str | None, int | None]] = [
     ("etcd-revisions.jsonl", None, None),
     ("etcd-revision-goes-back.jsonl", None, 6),
     ("etcd-two-creations.jsonl", None, 4),
-    ("etcd-serializable-read-is-not-judged.jsonl", None, None),
+    ("etcd-serializable-read-is-stale.jsonl", None, None),
     ("etcd-begins-with-something.jsonl", None, None),
     ("etcd-unknown-put-counts.jsonl", None, None),
     ("etcd-transaction-seen-in-half.jsonl", None, 6),
@@ -69,11 +69,10 @@ def test_an_accept_says_what_it_rests_on() -> None:
     assert any("lines" in assumption for assumption in judgement.assumptions)
 
 
-def test_reads_that_may_be_stale_are_never_counted_as_checked() -> None:
-    judgement = judge("etcd-serializable-read-is-not-judged.jsonl")
-    assert judgement.checked == 3
-    assert judgement.details["operations"] == 4
-    assert judgement.details["NOT in the linearization: reads that may be stale"] == 1
+def test_reads_that_may_be_stale_are_counted() -> None:
+    judgement = judge("etcd-serializable-read-is-stale.jsonl")
+    assert judgement.checked == 4
+    assert judgement.details["reads that may return any earlier state"] == 1
 
 
 def test_failed_operations_are_counted() -> None:

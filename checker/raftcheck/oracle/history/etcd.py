@@ -16,18 +16,20 @@ A *record* is {"value": ..., "version": ..., "create_revision": ..., "mod_revisi
 """
 
 import operator
+from bisect import bisect_left
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
-from math import inf
+from itertools import accumulate
 from typing import Annotated, Any, Literal, NamedTuple
 
 import msgspec
 from msgspec import UNSET, UnsetType
 
 from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftcheck.oracle.history.models import Anomaly, Model, State
-from raftcheck.oracle.history.values import Items, ResultAtRevision, from_hashable, text_of
+from raftcheck.oracle.history.models import Model, State
+from raftcheck.oracle.history.refusals import Refusal
+from raftcheck.oracle.history.values import Items, ResultAtRevision, from_hashable, text_of, to_hashable
 from raftspec import keyvalue as spec
 
 NUMBERS = ("version", "create_revision", "mod_revision")
@@ -127,22 +129,25 @@ class Etcd(Model):
             fitted.together = "keys are listed, which reads all of them"
         return fitted
 
-    def stale_anomalies(self, history: ClientHistory) -> Iterator[Anomaly]:
-        """Each record of a serializable read is initial, or was written before the response and its revision."""
-        if not history.stale:
-            return
-        initial = {(key, record.document) for key, record in self._initial.records} if self._initial else set()
-        writers: dict[tuple[spec.Key, spec.Document], list[ClientCall]] = {}
-        for call in history.calls:
-            request = request_of(call.operation)
-            for wanted in (*request.success, *request.failure):
-                if isinstance(wanted, spec.Put | spec.CompareAndSet):
-                    writers.setdefault((wanted.key, wanted.document), []).append(call)
-        for read in history.stale:
-            for key, record in records_read(read):
-                candidates = writers.get((key, record.value), ())
-                if (key, record.value) not in initial and not any(may_see(read, record, each) for each in candidates):
-                    yield Anomaly("unexpected", f"no earlier write explains the record of {text_of(key)}", (read,))
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {
+            ("get", Refusal.NOT_FOUND): None,
+            ("delete", Refusal.NOT_FOUND): to_hashable({"deleted": 0}),
+            ("cas", Refusal.NOT_FOUND): to_hashable({"succeeded": False, "previous": None}),
+            ("cas", Refusal.MISMATCH): False,
+        }
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[int]:
+        """A read at a revision follows the earlier operations that were answered at lower revisions."""
+        answered: list[Any] = [
+            call for call in calls if isinstance(call.result, ResultAtRevision) and not call.is_stale
+        ]
+        answered.sort(key=lambda call: call.completed)
+        revisions = list(accumulate((call.result.revision for call in answered), max))
+        for read in stale:
+            lower = bisect_left(revisions, read.result.revision) if isinstance(read.result, ResultAtRevision) else 0
+            earlier = bisect_left(answered, read.invoked, hi=lower, key=lambda call: call.completed)
+            yield answered[earlier - 1].invoked if earlier else -1
 
     def _store_of(self, initial: Any) -> EtcdStore:
         store: InitialStore = converted(initial, InitialStore)
@@ -415,23 +420,6 @@ def matches(wanted: spec.Operation, answer: spec.Result, before: Mapping[spec.Ke
         and getattr(recorded, "deleted", UNSET) in (UNSET, answer.succeeded)
         and (recorded.previous is UNSET or record_matches(before.get(wanted.key), recorded.previous))
     )
-
-
-def records_read(read: ClientCall) -> list[tuple[Any, RecordResult]]:
-    """Return the keys and records in the result of a get or a list."""
-    result = read.result.result if isinstance(read.result, ResultAtRevision) else read.result
-    if result in (None, UNKNOWN):
-        return []
-    found = converted(result, RESULTS[read.operation.function])
-    return [(each.key, each) for each in found] if read.operation.function == "list" else [(read.operation.key, found)]
-
-
-def may_see(read: ClientCall, record: RecordResult, write: ClientCall) -> bool:
-    """Return whether the times and the recorded revisions allow that a record comes from a write of its value."""
-    read_at = read.result.revision if isinstance(read.result, ResultAtRevision) else inf
-    written_at = write.result.revision if isinstance(write.result, ResultAtRevision) else record.mod_revision
-    is_in_time = write.invoked < (read.completed or 0) and (written_at is UNSET or written_at <= read_at)
-    return is_in_time and record.mod_revision in (UNSET, written_at)
 
 
 def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:

@@ -2,11 +2,11 @@
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any, Literal, get_args
 
-from raftcheck.oracle.history.values import name_of, same, short_text, text_of
+from raftcheck.oracle.history.values import same, short_text, text_of
 from raftcheck.oracle.judgement import UnreadableError
 
 EventType = Literal["invoke", "ok", "fail", "info"]
@@ -47,7 +47,8 @@ class ClientEvent:
 
     The types of completions are `ok` (it took effect, with `result`), `fail` (it did not take effect) and `info`
     (unknown: it may take effect at any later time, or never). `is_stale` marks reads that may return old data, such as
-    etcd's serializable reads. `line` is 0 for events without a file; `time` is ignored.
+    etcd's serializable reads. `line` is 0 for events without a file; `time` is ignored. `error` is the reason of a
+    `fail`; it counts if it shows the state of the store, like "key-does-not-exist".
     """
 
     type: EventType
@@ -59,13 +60,15 @@ class ClientEvent:
     time: float | None = None
     line: int = 0
     is_stale: bool = False
+    error: Any = None
 
 
 @dataclass(slots=True, unsafe_hash=True)
 class ClientCall:
     """An operation from its invocation to its completion. `completed` is None without a known result.
 
-    Positions count the events of the history from 0; `invoked` and `completed` are positions.
+    Positions count the events of the history from 0; `invoked` and `completed` are positions. The judge moves
+    `invoked` back for a read that `is_stale`, even below 0.
     """
 
     number: int
@@ -76,9 +79,10 @@ class ClientCall:
     completed: int | None
     line: int
     completion_line: int = 0
+    is_stale: bool = False
 
     def __str__(self) -> str:
-        return f"process {process_text(self.process)}: {self.summary}"
+        return f"process {process_text(self.process)}: {self.summary}{' (may be stale)' if self.is_stale else ''}"
 
     @property
     def summary(self) -> str:
@@ -89,11 +93,6 @@ class ClientCall:
         return str(self.operation) if is_silent else f"{self.operation} -> {short_text(self.result)}"
 
 
-def found_empty(kind: str | None, function: str, *reasons: Any) -> bool:
-    """Return whether a failure is really a result: Jepsen's clients let a dequeue fail if the queue is empty."""
-    return (kind, function) == ("fail", "dequeue") and any(name_of(each) in ("empty", "exhausted") for each in reasons)
-
-
 def process_text(process: Hashable) -> str:
     return process if isinstance(process, str) else text_of(process)
 
@@ -102,15 +101,15 @@ def process_text(process: Hashable) -> str:
 class ClientHistory:
     """All operations of a history.
 
-    `calls` may have taken effect, `failed` have not, and `stale` are reads that may return old data.
-    `unfinished` counts the operations without a completion, `notes` other events. `initial` is the initial value of the
-    store in the form of its model, if it is known.
+    `calls` may have taken effect or have a result, `failed` have neither. `refused` counts the `calls` whose result is
+    the reason of a failure, `unfinished` the operations without a completion, and `notes` other events. `initial` is
+    the initial value of the store in the form of its model, if it is known.
     """
 
     name: str
     calls: list[ClientCall] = field(default_factory=list)
     failed: list[ClientCall] = field(default_factory=list)
-    stale: list[ClientCall] = field(default_factory=list)
+    refused: int = 0
     unfinished: int = 0
     events: int = 0
     notes: Counter[str] = field(default_factory=Counter)
@@ -122,7 +121,7 @@ class ClientHistory:
     def add(self, invoked: int, invocation: ClientEvent, position: int, completion: ClientEvent | None) -> None:
         """Add an operation. `invoked` and `position` are the positions of its events."""
         kind = completion.type if completion else "info"
-        calls = self.failed if kind == "fail" else self.stale if invocation.is_stale else self.calls
+        calls = self.failed if kind == "fail" else self.calls
         calls.append(
             ClientCall(
                 0,
@@ -133,6 +132,7 @@ class ClientHistory:
                 position if kind == "ok" else None,
                 invocation.line,
                 completion.line if completion else 0,
+                invocation.is_stale,
             )
         )
 
@@ -162,13 +162,19 @@ def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHisto
         history.events += 1
     if not history.events:
         raise UnreadableError(history.name, 0, "the history has no operations")
-    history.unfinished = sum(not event.is_stale for _, event in pending.values())
+    history.unfinished = len(pending)
     for invoked, event in pending.values():
         history.add(invoked, event, history.events, None)
-    history.calls.sort(key=lambda call: call.invoked)
-    for number, call in enumerate(history.calls):
-        call.number = number
+    history.calls = numbered(history.calls)
     return history
+
+
+def numbered(calls: Iterable[ClientCall]) -> list[ClientCall]:
+    """Sort operations by their invocations, and set their numbers."""
+    ordered = sorted(calls, key=lambda call: call.invoked)
+    for number, call in enumerate(ordered):
+        call.number = number
+    return ordered
 
 
 def invocation_of(event: ClientEvent, pending: dict[Hashable, tuple[int, ClientEvent]]) -> tuple[int, ClientEvent]:
@@ -194,6 +200,4 @@ def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
 
 
 def forgotten(call: ClientCall) -> ClientCall:
-    return ClientCall(
-        call.number, call.process, call.operation, UNKNOWN, call.invoked, None, call.line, call.completion_line
-    )
+    return replace(call, result=UNKNOWN, completed=None)

@@ -12,18 +12,20 @@ The key-value logs in Porcupine's test data, with get, put and append; an unwrit
 
 Histories in EDN: one vector of maps, or just the maps, with :process, :type, :f, :value, and maybe :key and :time. The
 values of independent keys are pairs [key value] (jepsen.independent). `:fail` only means that the operation had no
-effect, not that a compare-and-set found another value. Events whose process is not a number, such as the nemesis, are
-not from clients. The same events may be written as JSON, or as the lines of history.txt and jepsen.log.
+effect; a compare-and-set found another value only if its :error says so. Events whose process is not a number, such as
+the nemesis, are not from clients. The same events may be written as JSON, or as the lines of history.txt and
+jepsen.log.
 """
 
 import json
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from itertools import count
 from typing import Any
 
 from raftcheck.oracle.history.edn import EdnReader, edn_value
-from raftcheck.oracle.history.events import EVENT_TYPES, SILENT, ClientEvent, ClientHistory, EventType, found_empty
+from raftcheck.oracle.history.events import EVENT_TYPES, SILENT, ClientEvent, ClientHistory, EventType
+from raftcheck.oracle.history.refusals import refusal_of
 from raftcheck.oracle.history.values import (
     Name,
     json_object,
@@ -97,7 +99,7 @@ def register_event(lines: Lines, process: int, kind: EventType, function: str, t
     elif text != "nil":
         value = int(text)
     if (kind, function) == ("fail", "cas"):
-        return ClientEvent("ok", process, function, value=value, result=False, line=lines.number)
+        return ClientEvent(kind, process, function, value=value, line=lines.number, error="mismatch")
     return with_result(lines, ClientEvent(kind, process, function, value=value, line=lines.number))
 
 
@@ -154,10 +156,19 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(str(error)) from error
             if len(columns) < 4:
                 raise lines.error(f"the event has no value: {shortened(line)}")
-            reason = found[1].split()[-1].removeprefix(":")  # it is not always EDN
-            yield lines.number, dict(zip(("process", "type", "f", "value"), columns, strict=False), error=reason)
+            event = dict(zip(("process", "type", "f", "value"), columns, strict=False))
+            yield lines.number, event | {"error": columns[4] if len(columns) == 5 else error_column(found[1])}
 
     return events_of(lines, history, items())
+
+
+def error_column(event: str) -> Hashable:
+    """Return the fifth column of an event whose columns are separated by tabs. It is not always EDN."""
+    text = "\t".join(event.split("\t")[4:]).strip()
+    try:
+        return edn_value(text) if text.startswith((":", "[", "{", '"')) else text
+    except ValueError:
+        return text.lstrip("[").partition(" ")[0].removeprefix(":")
 
 
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, Any]]) -> Iterator[ClientEvent]:
@@ -167,7 +178,8 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, A
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
     for event in events:
-        if has_keys and (event.value is not None or event.type == "invoke"):
+        is_reason = event.type in ("fail", "info") and not is_pair(event.value)
+        if has_keys and not is_reason and (event.value is not None or event.type == "invoke"):
             pair: Any = event.value
             if not is_pair(pair):
                 problem = f"expected a value [key value] as in other operations, not {short_text(pair, 60)}"
@@ -232,10 +244,9 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
         raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)
     if function == "cas" and isinstance(value, tuple) and len(value) == 3:
         value = value[0], value[1:]
-    if found_empty(kind, function, value, fields.get("error")):
-        kind = "ok"
-        value = None
-    return ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
+    event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
+    event.error = fields.get("error")
+    return event
 
 
 def is_pair(value: Any) -> bool:
@@ -263,7 +274,10 @@ def shows_keys(event: ClientEvent) -> bool | None:
 
 
 def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
-    """Return an event after moving the result out of its value."""
+    """Return an event after moving the result, or the reason of a failure, out of its value."""
+    is_request = event.function == "cas" and is_pair(event.value)
+    if event.type == "fail" and not is_request and refusal_of(event.value) and not refusal_of(event.error):
+        event.error = event.value
     if event.function in READS or (event.type == "ok" and event.function not in SILENT and event.function != "cas"):
         # Knossos copies results into invocations. Lists with gaps are requests of other tests.
         if event.type == "invoke" and isinstance(event.value, tuple) and has_nil(event.value):

@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec import Meta
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientEvent, ClientHistory, found_empty
+from raftcheck.oracle.history.events import UNKNOWN, ClientEvent, ClientHistory
 from raftcheck.oracle.history.values import ResultAtRevision, from_hashable, json_object, number_of, to_hashable
 from raftcheck.oracle.lines import Lines
 
@@ -41,7 +41,7 @@ class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     revision: Annotated[int | None, Meta(description="For ok: the store's revision in the response.")] = None
     serializable: Annotated[bool, Meta(description="For the invocation of a read that may return old data.")] = False
     time: Annotated[float | None, Meta(description="The time in any unit; it must not decrease.")] = None
-    error: Annotated[Any, Meta(description="The reason for fail or info; only a dequeue uses it.")] = None
+    error: Annotated[Any, Meta(description="The reason for fail or info; see docs/histories.md.")] = None
 
 
 class JsonHeader(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -71,10 +71,11 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 history.initial = UNKNOWN if initial is None else to_hashable(initial)
                 continue
             read = EVENT.decode(line)
+            error = to_hashable(read.error)
             time = EXACT.decode(line).get("time")
             value, result = to_hashable(read.value), None if read.result is msgspec.UNSET else to_hashable(read.result)
-        except (msgspec.DecodeError, RecursionError, ValueError) as error:
-            raise lines.error(f"invalid event of a JSON history: {error}") from error
+        except (msgspec.DecodeError, RecursionError, ValueError) as problem:
+            raise lines.error(f"invalid event of a JSON history: {problem}") from problem
         fault = fault_of(read)
         if fault:
             raise lines.error(fault)
@@ -83,7 +84,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(f"the time goes back from {latest} to {time}: sort the events by time")
             latest = time
         yield ClientEvent(
-            "ok" if found_empty(read.type, read.f, read.error) else read.type,
+            read.type,
             read.process,
             read.f,
             key=read.key,
@@ -92,6 +93,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             time=read.time,
             line=lines.number,
             is_stale=read.serializable,
+            error=error,
         )
 
 

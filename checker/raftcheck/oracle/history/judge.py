@@ -4,7 +4,6 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
-from itertools import chain
 from pathlib import Path
 from typing import Any
 
@@ -17,6 +16,8 @@ from raftcheck.oracle.history.events import (
     ClientCall,
     ClientEvent,
     ClientHistory,
+    Unknown,
+    numbered,
     paired,
     process_text,
 )
@@ -29,7 +30,9 @@ from raftcheck.oracle.history.explanation import (
 )
 from raftcheck.oracle.history.formats import ALIASES, FORMATS, MODELS, format_of, require_names
 from raftcheck.oracle.history.jepsen import shortened
+from raftcheck.oracle.history.json_history import READS
 from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
+from raftcheck.oracle.history.refusals import Refusal, refusal_of
 from raftcheck.oracle.history.search import HistoryPart, ModelSteps, SearchResult, parts_of, search_all
 from raftcheck.oracle.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
 from raftcheck.oracle.judgement import Judgement, Rejection, UnreadableError
@@ -99,10 +102,7 @@ def judge_history(
     limits = Limits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise ModelError(f"max_configurations must be at least 1, not {max_configurations}")
-    history, form = read(source, format, initial, independent)
-    if not isinstance(model, Model):
-        name = model or FORMATS[form].model
-        model = MODELS[ALIASES.get(name, name)](form)
+    history, form, model = read(source, format, model, initial, independent)
     model = fitted(model, history, line_of_initial=1 if initial is UNKNOWN else 0)
     if (consistency := consistency or model.consistencies[0]) not in model.consistencies:
         expected = ", ".join(model.consistencies)
@@ -119,6 +119,8 @@ def judge_history(
         history=history,
         consistency=consistency,
     )
+    history = with_stale_reads_moved(history, model)
+    judgement = replace(judgement, history=history)
     parts, watch = parts_of(model, history.calls), Watch(limits, progress)
     judgement = with_anomaly(judgement, parts, watch, max_configurations)
     if judgement.is_accepted and model.needs_search and consistency == LINEARIZABLE:
@@ -129,27 +131,67 @@ def judge_history(
 
 
 def read(
-    source: str | Path | Iterable[ClientEvent], form: str | None, initial: Any, independent: bool | None
-) -> tuple[ClientHistory, str]:
-    """Return a history and its format."""
+    source: str | Path | Iterable[ClientEvent],
+    form: str | None,
+    model: str | Model | None,
+    initial: Any,
+    independent: bool | None,
+) -> tuple[ClientHistory, str, Model]:
+    """Return a history, its format and its model."""
     if isinstance(source, str | Path):
         with open_lines(str(Path(source, "history.edn") if os.path.isdir(source) else source)) as lines:
             history, given, form = ClientHistory(lines.name, independent=independent), form, form or format_of(lines)
             history.assumptions += [] if given else [f"the format {form}, because of the first line"]
+            model = model_of(model, form)
             try:
-                paired(history, FORMATS[form].read(lines, history))
+                paired(history, with_refusals(FORMATS[form].read(lines, history), model, history))
             except UnreadableError as error:
                 raise lines.error(error.what + ("" if given else f" (read as --format {form})"), error.line) from None
     else:
         events = (replace(e, value=to_hashable(e.value), result=to_hashable(e.result)) for e in source)
-        history, form = paired(ClientHistory("events"), events), form or "edn"
+        history = ClientHistory("events")
+        form = form or "edn"
+        model = model_of(model, form)
+        paired(history, with_refusals(events, model, history))
     if initial is not UNKNOWN:
         try:
             history.initial = FORMATS[form].value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
         except ValueError as error:
             problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
             raise UnreadableError(history.name, 0, problem) from error
-    return history, form
+    return history, form, model
+
+
+def model_of(model: str | Model | None, form: str) -> Model:
+    if isinstance(model, Model):
+        return model
+    name = model or FORMATS[form].model
+    return MODELS[ALIASES.get(name, name)](form)
+
+
+def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events, with a result in place of each failure whose reason shows the state of the store."""
+    results = model.refusals()
+    for event in events:
+        refusal = refusal_of(event.error) if event.type == "fail" else None
+        if refusal and (event.function, refusal) in results:
+            history.refused += 1
+            yield replace(event, type="ok", result=results[event.function, refusal])
+        else:
+            yield event
+
+
+def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:
+    """Return a history in which each stale read is an ordinary one that was invoked long ago.
+
+    So it may return any state that the store had before its response, but no other.
+    """
+    stale = [call for call in history.calls if call.is_stale and call.completed is not None]
+    if not stale:
+        return history
+    positions = dict(zip((read.number for read in stale), model.earliest_positions(stale, history.calls), strict=True))
+    calls = (replace(call, invoked=positions.get(call.number, call.invoked)) for call in history.calls)
+    return replace(history, calls=numbered(calls))
 
 
 def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
@@ -172,7 +214,7 @@ def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str
     If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
     """
     written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
-    for call in (*history.calls, *history.failed, *history.stale):
+    for call in (*history.calls, *history.failed):
         if call.operation.function not in model.functions:
             yield call.line, f"it does not support the operation {call.operation.function!r}"
         try:
@@ -195,8 +237,11 @@ def require_nothing_ignored(model: Model, call: ClientCall) -> None:
     value = call.operation.value
     if function in model.without_value and value is not None:
         raise ValueError(f"expected no value of {function}, not {short_text(value)}")
+    if call.is_stale and function not in READS and not model.is_read(call.operation, UNKNOWN):
+        raise ValueError(f"only a read may be stale, not {function}")
+    has_result = not isinstance(call.result, Refusal | Unknown | None)
     is_acknowledgement = call.result is True or (name_of(call.result) or "").lower() == "ok" or same(call.result, value)
-    if function in model.blind and call.result not in (None, UNKNOWN) and not is_acknowledgement:
+    if function in model.blind and has_result and not is_acknowledgement:
         raise ValueError(f"expected no result of {function}, not {short_text(call.result)}")
 
 
@@ -213,10 +258,9 @@ def with_anomaly(
         if steps % 1024 < more:
             watch.require_within_limits(steps, 0, 0, judgement.checked)
 
-    of_parts = (judgement.model.anomalies(part.calls, judgement.consistency, count) for part in parts)
     try:
-        for anomalies in chain(of_parts, [judgement.model.stale_anomalies(judgement.history)]):
-            for anomaly in anomalies:
+        for part in parts:
+            for anomaly in judgement.model.anomalies(part.calls, judgement.consistency, count):
                 call = max(anomaly.calls, key=lambda call: call.completed or 0)
                 where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
                 rejection = Rejection(where, call_line(call), judgement.consistency, anomaly.reason)
@@ -296,7 +340,7 @@ def details(judgement: HistoryJudgement) -> Iterator[tuple[str, Any]]:
     if explanation:
         yield from explanation_details(explanation)
     keys, sizes = {key for part, _ in judged for key in part.keys} - {None}, [len(part.calls) for part, _ in judged]
-    yield "operations", len(history.calls) + len(history.failed) + len(history.stale)
+    yield "operations", len(history.calls) + len(history.failed)
     if keys:
         yield "keys", len(keys)
     if model.together:
@@ -306,8 +350,10 @@ def details(judgement: HistoryJudgement) -> Iterator[tuple[str, Any]]:
     at_the_end = f", {history.unfinished} of them without a completion" if history.unfinished else ""
     yield "unknown outcome", f"{sum(call.completed is None for call in history.calls)}{at_the_end}"
     yield "failed (no effect)", len(history.failed)
-    if history.stale:
-        yield "NOT in the linearization: reads that may be stale", len(history.stale)
+    if history.refused:
+        yield "refused for a reason that shows the state, so judged as a result", history.refused
+    if stale := sum(call.is_stale for call in history.calls):
+        yield "reads that may return any earlier state", stale
     yield from history.notes.items()
     undecided = sum(found.linearizable is None for _, found in judged)
     if undecided and explanation:

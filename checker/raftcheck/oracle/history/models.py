@@ -1,11 +1,12 @@
 """Models of stores: the interface, the register and the key-value store."""
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from copy import copy
 from typing import Any, ClassVar, NamedTuple
 
 from raftcheck.oracle.history.events import SILENT, UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
+from raftcheck.oracle.history.refusals import Refusal
 from raftcheck.oracle.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
 
 State = Hashable
@@ -95,9 +96,14 @@ class Model:
         function = call.operation.function
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
-    def stale_anomalies(self, history: ClientHistory) -> Iterator[Anomaly]:
-        """Yield violations by reads that may return old data, but no other data."""
-        return iter(())
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        """Return the result that `step` gets if a function is refused. Other failures show nothing."""
+        return {}
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        """Yield for each stale read a position before which it cannot take effect. This makes the search faster."""
+        # Negative positions precede all events, and differ from each other like those of real events.
+        return range(-len(stale), 0)
 
     def check(self, operation: Operation, result: Any) -> None:
         """Raise ValueError, with the reason, if an operation or its result is invalid."""
@@ -137,6 +143,7 @@ class SingleValueModel(Model):
     blind = frozenset({"write", "put", "append"})
     reads = ""
     unit = ""
+    absent: Hashable | None = None
 
     def __init__(self, first: Hashable | None = None) -> None:
         self.first = first
@@ -146,6 +153,8 @@ class SingleValueModel(Model):
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
         assert isinstance(state, tuple)
+        if result is Refusal.NOT_FOUND:
+            return state if same(state[0], self.absent) else None
         match operation.function:
             case "write" | "put":
                 return (operation.value,)
@@ -159,7 +168,15 @@ class SingleValueModel(Model):
         return state if result is UNKNOWN or same(state[0], result) else None
 
     def is_read(self, operation: Operation, result: Any) -> bool:
-        return operation.function == self.reads or result is False
+        return operation.function == self.reads or result is False or result is Refusal.NOT_FOUND
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {
+            (self.reads, Refusal.NOT_FOUND): self.absent,
+            ("cas", Refusal.NOT_FOUND): Refusal.NOT_FOUND,
+            ("cas", Refusal.MISMATCH): False,
+            ("delete", Refusal.NOT_FOUND): False,
+        }
 
     def check(self, operation: Operation, result: Any) -> None:
         if isinstance(result, ResultAtRevision):
@@ -167,7 +184,7 @@ class SingleValueModel(Model):
         if operation.function == "cas":
             if not (isinstance(operation.value, tuple) and len(operation.value) == 2):
                 raise ValueError(f"cas needs [old new], not {text_of(operation.value)}")
-            if not isinstance(result, bool | Unknown):
+            if not isinstance(result, bool | Refusal | Unknown):
                 raise ValueError(f"the result of cas must be true or false, not {text_of(result)}")
 
     def seen(self, operation: Operation, result: Any) -> Hashable:

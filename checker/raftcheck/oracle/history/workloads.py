@@ -6,10 +6,11 @@ Their invariants are similar to Jepsen's checkers. They follow from linearizabil
 from collections import Counter as Multiset
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from itertools import groupby
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftcheck.oracle.history.events import UNKNOWN, ClientCall, Operation
 from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter
+from raftcheck.oracle.history.refusals import Refusal
 from raftcheck.oracle.history.values import Items, ResultAtRevision, distinct, name_of, same, short_text
 
 MAX_COMPARED = 32
@@ -166,6 +167,9 @@ class Queue(Workload):
     def is_read(self, operation: Operation, result: Any) -> bool:
         return operation.function == "dequeue" and result is None
 
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {("dequeue", Refusal.EMPTY): None, ("drain", Refusal.EMPTY): ()}
+
     def check(self, operation: Operation, result: Any) -> None:
         if operation.function == "enqueue":
             require(operation.value is not None, "an element", None)
@@ -291,31 +295,67 @@ def missed(first: Any, later: Sequence[Any], name: str, shown_by: Sequence[Any] 
             yield Anomaly(name, reason, (call, first, *(read for read in shown_by if read is not first)))
 
 
-class Bank(Workload):
-    """Accounts with `transfer` {:from :to :amount} and `read`, which returns all balances.
+class BankState(NamedTuple):
+    """The balances that are not 0, by account.
 
-    A state has the balances that are not 0, and whether they are known. Before the first read, they are the least
-    ones that the transfers allow.
+    Before the first read they are not known. Then `amounts` has the least balances that the transfers allow, and `most`
+    the greatest that the refused ones allow.
     """
+
+    amounts: frozenset[tuple[str, int]]
+    is_known: bool
+    most: frozenset[tuple[str, int]] = frozenset()
+
+    def allows(self, accounts: Mapping[str, int]) -> bool:
+        """Return whether a read may return these balances."""
+        if self.is_known:
+            return self.amounts == nonzero(accounts)
+        has_enough = all(accounts.get(account, 0) >= least for account, least in self.amounts)
+        return has_enough and all(accounts.get(account, 0) <= most for account, most in self.most)
+
+
+class Transfer(NamedTuple):
+    """A transfer of an amount that is not negative."""
+
+    payer: str
+    payee: str
+    amount: int
+
+
+class Bank(Workload):
+    """Accounts with `transfer` {:from :to :amount} and `read`, which returns all balances."""
 
     name = "bank"
     functions = frozenset({"transfer", "read"})
     allows_overdraft = False
 
     def initial(self) -> State:
-        return bank_state(balances(self.first or ()), is_known=self.first is not None)
+        return BankState(nonzero(balances(self.first or ())), is_known=self.first is not None)
 
     def step(self, state: Any, operation: Operation, result: Any) -> State | None:
         if operation.function == "read":
-            read: Any = state if result is UNKNOWN else bank_state(balances(result), is_known=True)
-            is_possible = read == state if state[1] else Multiset(dict(state[0])) <= +Multiset(dict(read[0]))
-            return read if is_possible else None
-        accounts, transfer = Multiset(dict(state[0])), balances(operation.value)
-        accounts[account_name(transfer["from"])] -= transfer["amount"]
-        accounts[account_name(transfer["to"])] += transfer["amount"]
-        if not state[1]:
-            return bank_state({} if self.allows_overdraft else +accounts, is_known=False)
-        return bank_state(accounts, is_known=True) if self.allows_overdraft or min(accounts.values()) >= 0 else None
+            if result is UNKNOWN:
+                return state  # type: ignore[no-any-return]
+            return BankState(nonzero(balances(result)), is_known=True) if state.allows(balances(result)) else None
+        payer, payee, amount = transfer_of(operation)
+        accounts = Multiset(dict(state.amounts))
+        most = dict(state.most)
+        if result is Refusal.INSUFFICIENT_FUNDS:
+            most[payer] = min(most.get(payer, amount), amount - 1)
+        else:
+            for account, change in ((payer, -amount), (payee, amount)):
+                accounts[account] += change
+                if account in most:
+                    most[account] += change
+        if not state.is_known:
+            accounts = Multiset() if self.allows_overdraft else +accounts
+        is_overdrawn = min(accounts.values(), default=0) < 0 and not self.allows_overdraft
+        if is_overdrawn or any(accounts[account] > limit for account, limit in most.items()):
+            return None
+        return BankState(nonzero(accounts), state.is_known, frozenset(() if state.is_known else most.items()))
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {} if self.allows_overdraft else {("transfer", Refusal.INSUFFICIENT_FUNDS): Refusal.INSUFFICIENT_FUNDS}
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         return operation.function == "read" and (self.first is not None or result is UNKNOWN)
@@ -332,7 +372,8 @@ class Bank(Workload):
             fields = balances(operation.value) if isinstance(operation.value, Items) else {}
             is_valid = {"from", "to"} <= fields.keys() and type(fields.get("amount")) is int
             require(is_valid, "a transfer such as {:from 0, :to 1, :amount 5}", operation.value)
-            require(result is None or result is True, "no result (a refused transfer has the type fail)", result)
+            is_valid = result is None or result is True or result is Refusal.INSUFFICIENT_FUNDS
+            require(is_valid, "no result (a refused transfer has the type fail)", result)
 
     def with_initial_value(self, value: Any) -> Model:
         model = super().with_initial_value(value)
@@ -340,7 +381,7 @@ class Bank(Workload):
         return model
 
     def show(self, state: Any) -> str:
-        return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state[0])) + "}"
+        return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state.amounts)) + "}"
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """All reads have the same total, and no negative balance."""
@@ -373,5 +414,13 @@ def balances(value: Any) -> dict[str, Any]:
     return {account_name(key): item for key, item in (value.pairs if isinstance(value, Items) else enumerate(value))}
 
 
-def bank_state(accounts: dict[str, int], is_known: bool) -> State:
-    return frozenset(item for item in accounts.items() if item[1]), is_known
+def nonzero(accounts: Mapping[str, int]) -> frozenset[tuple[str, int]]:
+    return frozenset((account, amount) for account, amount in accounts.items() if amount)
+
+
+def transfer_of(operation: Operation) -> Transfer:
+    fields = balances(operation.value)
+    source = account_name(fields["from"])
+    target = account_name(fields["to"])
+    amount = fields["amount"]
+    return Transfer(source, target, amount) if amount >= 0 else Transfer(target, source, -amount)
