@@ -63,8 +63,8 @@ def history(
 
     A rejection names the operations that contradict each other. Several files get one line each, and a summary.
 
-    Exit codes: 0 accept, 1 reject, 2 invalid arguments or history, 3 a limit was reached. For several files, it is the
-    first of 1, 2 and 3 that applies to any.
+    Exit codes: 0 accept, 1 reject, 2 invalid arguments or history, 3 undecided (a limit, or no evidence). For several
+    files, it is the first of 1, 2 and 3 that applies to any.
 
     \b
     Examples:

@@ -2,8 +2,9 @@
 
 from collections.abc import Iterator, Sequence
 from itertools import combinations, permutations
+from typing import Any
 
-from raftcheck.oracle.history import ClientCall, Model
+from raftcheck.oracle.history import ClientCall, ClientHistory, Model
 
 
 def is_linearizable(model: Model, calls: Sequence[ClientCall]) -> bool:
@@ -39,10 +40,23 @@ def is_legal(model: Model, order: Sequence[ClientCall]) -> bool:
     return True
 
 
-def answer_without_violation(calls: Sequence[ClientCall]) -> str:
-    """Return the answer for a legal history: it is only accepted if a response has shown the state."""
-    asking = ("read", "get", "dequeue", "acquire")
-    has_evidence = any(
-        call.completed and (call.result is not None or call.operation.function in asking) for call in calls
-    )
-    return "accept" if has_evidence else "undecided"
+def answer_without_violation(history: ClientHistory) -> str:
+    """Return the answer for a legal history: a response must show the state, and not only before the store died."""
+    calls = (*history.calls, *history.failed)
+    last = max((call.completed for call in calls if call.completed and shows_state(call)), default=0)
+    later = [call for call in calls if call.invoked > last]
+    writes = [call for call in calls if may_write(call)]
+    has_died = writes and all(call in later for call in writes) and not all(call.completed for call in later)
+    return "accept" if last and not has_died else "undecided"
+
+
+def shows_state(call: Any) -> bool:
+    if isinstance(call.result, tuple) and call.operation.function == "txn":
+        return any(action == "r" for action, _, _ in call.result)
+    return call.result is not None or call.operation.function in ("read", "get", "dequeue", "acquire")
+
+
+def may_write(call: Any) -> bool:
+    if isinstance(call.operation.value, tuple) and call.operation.function == "txn":
+        return any(action != "r" for action, _, _ in call.operation.value)
+    return call.operation.function not in ("read", "get", "list")

@@ -3,6 +3,7 @@
 from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
 from raftcheck.oracle.history.judge import HistoryJudgement, judge_history
 from raftcheck.oracle.history.models import KeyValue, Model, Register
+from raftcheck.oracle.history.refusals import Refusal
 
 __all__ = [
     "UNKNOWN",
@@ -13,6 +14,7 @@ __all__ = [
     "KeyValue",
     "Model",
     "Operation",
+    "Refusal",
     "Register",
     "judge_history",
 ]

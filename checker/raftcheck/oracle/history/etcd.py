@@ -93,6 +93,15 @@ class Etcd(Model):
     def is_read(self, operation: Operation, result: Any) -> bool:
         return operation.function in ("get", "list")
 
+    def observes(self, call: ClientCall) -> bool:
+        if call.is_stale or isinstance(call.result, ResultAtRevision):
+            return super().observes(call)
+        recorded = converted(call.result, RESULTS[call.operation.function])
+        request = request_of(call.operation)
+        if call.operation.function != "txn":
+            return shows_state(request.success[0], recorded)
+        return bool(request.compare) or any(map(shows_state, request.success, recorded.responses or ()))
+
     def check(self, operation: Operation, result: Any) -> None:
         recorded = result.result if isinstance(result, ResultAtRevision) else result
         try:
@@ -420,6 +429,13 @@ def matches(wanted: spec.Operation, answer: spec.Result, before: Mapping[spec.Ke
         and getattr(recorded, "deleted", UNSET) in (UNSET, answer.succeeded)
         and (recorded.previous is UNSET or record_matches(before.get(wanted.key), recorded.previous))
     )
+
+
+def shows_state(wanted: spec.Operation, recorded: Any) -> bool:
+    """Return whether a result is more than the acknowledgement of a put or a delete."""
+    if not isinstance(wanted, spec.Put | spec.Delete):
+        return True
+    return any(getattr(recorded, name, UNSET) is not UNSET for name in ("previous", "deleted"))
 
 
 def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:

@@ -13,6 +13,8 @@ EventType = Literal["invoke", "ok", "fail", "info"]
 
 EVENT_TYPES = get_args(EventType)
 
+NO_OPERATIONS = "the history has no operations"
+
 
 class Unknown(Enum):
     """The result of an operation whose client received no response."""
@@ -47,8 +49,8 @@ class ClientEvent:
 
     The types of completions are `ok` (it took effect, with `result`), `fail` (it did not take effect) and `info`
     (unknown: it may take effect at any later time, or never). `is_stale` marks reads that may return old data, such as
-    etcd's serializable reads. `line` is 0 for events without a file; `time` is ignored. `error` is the reason of a
-    `fail`; it counts if it shows the state of the store, like "key-does-not-exist".
+    etcd's serializable reads. `line` is 0 for events without a file. `time` only matters if it goes back. `error` is
+    the reason of a `fail`; it counts if it shows the state of the store, like "key-does-not-exist".
     """
 
     type: EventType
@@ -117,6 +119,8 @@ class ClientHistory:
     independent: bool | None = None
     """Whether Jepsen's values are pairs [key value]; None lets the reader decide."""
     assumptions: list[str] = field(default_factory=list)
+    times: list[Any] = field(default_factory=list)
+    """The time of each event, or None."""
 
     def add(self, invoked: int, invocation: ClientEvent, position: int, completion: ClientEvent | None) -> None:
         """Add an operation. `invoked` and `position` are the positions of its events."""
@@ -140,7 +144,7 @@ class ClientHistory:
 def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHistory:
     """Pair every completion with its invocation, and add them to a history. Open operations have an unknown outcome.
 
-    Raises UnreadableError, with the line, for an event that does not match the earlier ones, and for no events.
+    Raises UnreadableError, with the line, for an event that does not match the earlier ones.
     """
     pending: dict[Hashable, tuple[int, ClientEvent]] = {}
     for event in events:
@@ -160,8 +164,7 @@ def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHisto
         except ValueError as error:
             raise UnreadableError(history.name, event.line, str(error)) from error
         history.events += 1
-    if not history.events:
-        raise UnreadableError(history.name, 0, "the history has no operations")
+        history.times.append(event.time)
     history.unfinished = len(pending)
     for invoked, event in pending.values():
         history.add(invoked, event, history.events, None)
@@ -175,6 +178,23 @@ def numbered(calls: Iterable[ClientCall]) -> list[ClientCall]:
     for number, call in enumerate(ordered):
         call.number = number
     return ordered
+
+
+def in_order_of_time(history: ClientHistory) -> ClientHistory | None:
+    """Return a history with its events sorted by time. None if they are sorted, or the times are unusable."""
+    times = history.times
+    if None in times or times == sorted(times):
+        return None
+    spans = [(times[call.invoked], times[call.completed]) for call in history.calls if call.completed is not None]
+    if all(start == end for start, end in spans) or any(end < start for start, end in spans):
+        return None  # the completions only repeat the times of their invocations, or a clock was set back
+    positions = {old: new for new, old in enumerate(sorted(range(len(times)), key=times.__getitem__))}
+
+    def moved(call: ClientCall) -> ClientCall:
+        completed = None if call.completed is None else positions[call.completed]
+        return replace(call, invoked=positions[call.invoked], completed=completed)
+
+    return replace(history, calls=numbered(map(moved, history.calls)), failed=list(map(moved, history.failed)))
 
 
 def invocation_of(event: ClientEvent, pending: dict[Hashable, tuple[int, ClientEvent]]) -> tuple[int, ClientEvent]:

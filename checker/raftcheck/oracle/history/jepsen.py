@@ -20,11 +20,13 @@ jepsen.log.
 import json
 import re
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from decimal import Decimal
+from fractions import Fraction
 from itertools import count
 from typing import Any
 
 from raftcheck.oracle.history.edn import EdnReader, edn_value
-from raftcheck.oracle.history.events import EVENT_TYPES, SILENT, ClientEvent, ClientHistory, EventType
+from raftcheck.oracle.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
 from raftcheck.oracle.history.refusals import refusal_of
 from raftcheck.oracle.history.values import (
     Name,
@@ -61,6 +63,8 @@ READS = frozenset({"read", "get", "dequeue", "drain"})
 
 FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index"})
 """The keys of an event that matter."""
+
+Fields = dict[str | None, Any]
 
 JSON = json.JSONDecoder(
     object_pairs_hook=json_object,
@@ -143,8 +147,10 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
     """Yield the events of history.txt or jepsen.log: process, type, function, value and maybe an error."""
 
     def items() -> Iterator[tuple[int, Any]]:
+        is_history = False
         for line in filter(str.strip, lines):
             found = TEXT_LINE.fullmatch(line.lstrip())
+            is_history |= bool(found)
             if not found and DAMAGED_TEXT_LINE.search(line):
                 raise lines.error(f"expected a process, a type, a function and a value, not {shortened(line)}")
             if not found or found[1].startswith(":"):
@@ -158,6 +164,8 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
                 raise lines.error(f"the event has no value: {shortened(line)}")
             event = dict(zip(("process", "type", "f", "value"), columns, strict=False))
             yield lines.number, event | {"error": columns[4] if len(columns) == 5 else error_column(found[1])}
+        if not is_history:
+            raise lines.error(NO_OPERATIONS, 0)
 
     return events_of(lines, history, items())
 
@@ -173,7 +181,7 @@ def error_column(event: str) -> Hashable:
 
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, Any]]) -> Iterator[ClientEvent]:
     """Yield the events in Jepsen's maps, which are given with their lines."""
-    events = list(filter(None, (edn_event(lines, history, line, item) for line, item in items)))
+    events = list(filter(None, (edn_event(lines, history, line, fields) for line, fields in indexed(lines, items))))
     has_keys = are_independent(events) if history.independent is None else history.independent
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
@@ -211,7 +219,21 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
         yield event
 
 
-def fields_of(lines: Lines, line: int, item: Any) -> dict[str | None, Any]:
+def indexed(lines: Lines, items: Iterable[tuple[int, Any]]) -> Iterator[tuple[int, Fields]]:
+    """Yield the fields of events with their lines. Raises UnreadableError if their :index goes back."""
+    latest = None
+    for line, item in items:
+        fields = fields_of(lines, line, item)
+        if type(index := fields.get("index")) is int and index >= 0:  # Jepsen writes -1 for no index
+            if latest is not None and index < latest:
+                raise lines.error(f"the :index goes back from {latest} to {index}: sort the events by :index", line)
+            latest = index
+            # The index states the order. Jepsen's threads take their times a moment earlier, so these may go back.
+            fields.pop("time", None)
+        yield line, fields
+
+
+def fields_of(lines: Lines, line: int, item: Any) -> Fields:
     """Return the fields of an event by their names."""
     if not isinstance(item, dict):
         raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
@@ -221,9 +243,8 @@ def fields_of(lines: Lines, line: int, item: Any) -> dict[str | None, Any]:
     return fields
 
 
-def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> ClientEvent | None:
+def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -> ClientEvent | None:
     """Return the event in a map, with its :value unchanged. None if it is not from a client."""
-    fields = fields_of(lines, line, item)
     value = fields.get("value")
     has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
     if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
@@ -246,6 +267,7 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, item: Any) -> Cli
         value = value[0], value[1:]
     event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
     event.error = fields.get("error")
+    event.time = fields["time"] if type(fields.get("time")) in (int, float, Decimal, Fraction) else None
     return event
 
 

@@ -4,6 +4,7 @@ import os
 import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -11,12 +12,14 @@ from raftcheck.explore.limits import LimitError, Limits, Watch
 from raftcheck.explore.result import Progress
 from raftcheck.model import ModelError
 from raftcheck.oracle.history.events import (
+    NO_OPERATIONS,
     SILENT,
     UNKNOWN,
     ClientCall,
     ClientEvent,
     ClientHistory,
     Unknown,
+    in_order_of_time,
     numbered,
     paired,
     process_text,
@@ -93,7 +96,7 @@ def judge_history(
     initial value of the store, or of each key. With `shrink`, a rejection has a minimal set of contradicting outcomes.
     `independent` says whether Jepsen's values are pairs [key value]; by default, the history shows it.
     The answer is undecided if the search exceeds `max_configurations` or `max_seconds`, or the whole process
-    `max_memory` bytes.
+    `max_memory` bytes. It is also undecided if the history has no evidence, as when all operations timed out.
 
     Raises UnreadableError for an invalid history, ModelError for an unknown format, model or consistency.
     """
@@ -119,15 +122,31 @@ def judge_history(
         history=history,
         consistency=consistency,
     )
-    history = with_stale_reads_moved(history, model)
-    judgement = replace(judgement, history=history)
-    parts, watch = parts_of(model, history.calls), Watch(limits, progress)
-    judgement = with_anomaly(judgement, parts, watch, max_configurations)
-    if judgement.is_accepted and model.needs_search and consistency == LINEARIZABLE:
-        judgement = with_search(judgement, parts, watch, max_configurations, FORMATS[form].text, shrink)
-    if judgement.is_accepted and (why := model.lacks_evidence(history.calls, consistency)):
+    decide = partial(
+        decided, watch=Watch(limits, progress), max_configurations=max_configurations, text=FORMATS[form].text
+    )
+    result = decide(judgement, shrink=shrink)
+    if not result.why and (by_time := in_order_of_time(history)):
+        other = decide(replace(judgement, history=by_time), shrink=False)
+        if not other.why and other.answer != result.answer:
+            why = f"the times go back: {result.answer} in the order of the lines, {other.answer} in that of the times"
+            result = replace(judgement, checked=0, why=f"{why}; sort the events, or give each an :index")
+    return replace(result, details=dict(details(result)), seconds=time.monotonic() - start)
+
+
+def decided(
+    judgement: HistoryJudgement, watch: Watch, max_configurations: int | None, text: Callable[[Any], str], shrink: bool
+) -> HistoryJudgement:
+    """Return a judgement with the answer for its history."""
+    model = judgement.model
+    history = with_stale_reads_moved(judgement.history, model)
+    parts = parts_of(model, history.calls)
+    judgement = with_anomaly(replace(judgement, history=history), parts, watch, max_configurations)
+    if judgement.is_accepted and model.needs_search and judgement.consistency == LINEARIZABLE:
+        judgement = with_search(judgement, parts, watch, max_configurations, text, shrink)
+    if judgement.is_accepted and (why := model.lacks_evidence(history, judgement.consistency)):
         judgement = replace(judgement, checked=0, why=why)
-    return replace(judgement, details=dict(details(judgement)), seconds=time.monotonic() - start)
+    return judgement
 
 
 def read(
@@ -140,6 +159,8 @@ def read(
     """Return a history, its format and its model."""
     if isinstance(source, str | Path):
         with open_lines(str(Path(source, "history.edn") if os.path.isdir(source) else source)) as lines:
+            if not lines.peek():
+                raise lines.error(NO_OPERATIONS, 0)
             history, given, form = ClientHistory(lines.name, independent=independent), form, form or format_of(lines)
             history.assumptions += [] if given else [f"the format {form}, because of the first line"]
             model = model_of(model, form)
@@ -153,6 +174,8 @@ def read(
         form = form or "edn"
         model = model_of(model, form)
         paired(history, with_refusals(events, model, history))
+        if not history.events:
+            raise UnreadableError(history.name, 0, NO_OPERATIONS)
     if initial is not UNKNOWN:
         try:
             history.initial = FORMATS[form].value(str(initial)) if type(initial) is ValueText else to_hashable(initial)

@@ -86,13 +86,25 @@ class Model:
         """Yield violations that need no search for a linearization. Only the first one is taken."""
         return iter(())
 
-    def lacks_evidence(self, calls: Sequence[ClientCall], consistency: str) -> str:
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
         """Return why a history without a violation is undecided: a store that loses all data could have it, too."""
-        is_answered = any(call.completed is not None and self.observes(call) for call in calls)
-        return "" if is_answered else "no completed operation shows the state of the store"
+        answered: list[Any] = [call for call in history.calls if call.completed is not None]
+        ends = [call.completed for call in answered if self.observes(call)]
+        if not ends:
+            return "no completed operation shows the state of the store"
+        if len(answered) == history.refused:
+            return "no operation succeeded"
+        calls = (*history.calls, *history.failed)
+        last = max(ends)
+        first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
+        if last < first_write and any(call.invoked > last and call.completed is None for call in calls):
+            return "operations began to fail or time out before a response showed the state after a write"
+        return ""
 
     def observes(self, call: ClientCall) -> bool:
         """Return whether the outcome of a completed operation depends on the state."""
+        if call.is_stale:  # it may always return the initial state
+            return self.step(self.initial(), call.operation, call.result) is None
         function = call.operation.function
         return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
 
@@ -177,6 +189,16 @@ class SingleValueModel(Model):
             ("cas", Refusal.MISMATCH): False,
             ("delete", Refusal.NOT_FOUND): False,
         }
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        """A read follows the invocation of the first write of its value."""
+        if any(call.operation.function in ("append", "txn") for call in calls):
+            return super().earliest_positions(stale, calls)
+        written = {distinct(self.first): -1, distinct(self.absent): -1}
+        for call in calls:
+            value: Any = call.operation.value
+            written.setdefault(distinct(value[1] if call.operation.function == "cas" else value), call.invoked)
+        return [min(read.invoked, written.get(distinct(read.result), -1)) for read in stale]
 
     def check(self, operation: Operation, result: Any) -> None:
         if isinstance(result, ResultAtRevision):

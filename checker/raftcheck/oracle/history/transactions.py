@@ -10,7 +10,7 @@ from functools import partial
 from itertools import groupby
 from typing import Any
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientHistory, Operation
+from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftcheck.oracle.history.models import Anomaly, Model, SingleValueModel, State, StepCounter
 from raftcheck.oracle.history.values import distinct, name_of, same, short_text
 from raftcheck.oracle.history.workloads import require
@@ -54,6 +54,12 @@ class MultiRegister(SingleValueModel):
             elif not same(value, values.get(distinct(key), self.first)):
                 return None
         return frozenset(values.items())
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return all(is_read for is_read, _, _ in actions(operation, result))
+
+    def observes(self, call: ClientCall) -> bool:
+        return any(is_read for is_read, _, _ in actions(call.operation, call.result))
 
     def check(self, operation: Operation, result: Any) -> None:
         requests = []

@@ -4,11 +4,12 @@ Their invariants are similar to Jepsen's checkers. They follow from linearizabil
 """
 
 from collections import Counter as Multiset
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections import deque
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from itertools import groupby
 from typing import Any, NamedTuple
 
-from raftcheck.oracle.history.events import UNKNOWN, ClientCall, Operation
+from raftcheck.oracle.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftcheck.oracle.history.models import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter
 from raftcheck.oracle.history.refusals import Refusal
 from raftcheck.oracle.history.values import Items, ResultAtRevision, distinct, name_of, same, short_text
@@ -27,6 +28,21 @@ def require(is_valid: object, expected: str, value: Any) -> None:
 
 def answered(calls: Sequence[ClientCall], *functions: str) -> list[Any]:
     return [call for call in calls if call.operation.function in functions and call.completed is not None]
+
+
+def by_key(history: ClientHistory) -> Iterable[list[ClientCall]]:
+    """Return the operations of each key in the order of their invocations, including the failed ones."""
+    groups: dict[Hashable, list[ClientCall]] = {}
+    for call in sorted((*history.calls, *history.failed), key=invocation):
+        groups.setdefault(distinct(call.operation.key), []).append(call)
+    return groups.values()
+
+
+def has_final_answer(calls: Sequence[ClientCall], *functions: str) -> bool:
+    """Return whether the last operation with one of these functions has a result, after another function began."""
+    tried = [call for call in calls if call.operation.function in functions and not call.is_stale]
+    first_other = next((call.invoked for call in calls if call.operation.function not in functions), 0)
+    return bool(tried) and (tried[-1].completed or 0) > first_other
 
 
 class Mutex(Model):
@@ -178,24 +194,32 @@ class Queue(Workload):
         else:
             require(isinstance(result, tuple), "a list", result)
 
-    def lacks_evidence(self, calls: Sequence[ClientCall], consistency: str) -> str:
-        missing = Multiset((call.operation.key, distinct(call.operation.value)) for call in answered(calls, "enqueue"))
-        missing -= Multiset((call.operation.key, distinct(value)) for call, _, value in taken_in(calls))
-        drained = {call.operation.key for call in calls if call.operation.function == "drain" and not call.completed}
-        if consistency == INVARIANTS and any(key in drained for key, _ in missing):
-            return "elements are never taken: they are lost, or a drain of unknown outcome has them"
-        return super().lacks_evidence(calls, consistency)
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        failed = set(map(id, history.failed))
+        for calls in by_key(history) if consistency == INVARIANTS else ():
+            enqueued = (*self.first, *(call.operation.value for call in answered(calls, "enqueue")))
+            if not Multiset(map(distinct, enqueued)) - Multiset(distinct(value) for _, _, value in taken_in(calls)):
+                continue
+            if any(c.operation.function == "drain" and not c.completed and id(c) not in failed for c in calls):
+                return "elements are never taken: they are lost, or a drain of unknown outcome has them"
+            if not has_final_answer(calls, "dequeue", "drain"):
+                return "elements are never taken, and no final dequeue or drain shows whether they are lost"
+        return super().lacks_evidence(history, consistency)
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """No element is taken more often than it was enqueued. Elements from before an empty queue are taken."""
         enqueues = [call for call in calls if call.operation.function == "enqueue"]
-        offered = Multiset(map(distinct, (*self.first, *(call.operation.value for call in enqueues))))
+        waiting = deque(enqueues)
+        offered = Multiset(map(distinct, self.first))
         taken = Multiset[Hashable]()
-        for call, _, value in taken_in(calls):
+        for call, _, value in sorted(taken_in(calls), key=lambda found: found[0].completed or 0):
+            while waiting and waiting[0].invoked < call.completed:
+                offered[distinct(waiting.popleft().operation.value)] += 1
             taken[key := distinct(value)] += 1
             if taken[key] > offered[key]:
-                reason = f"{short_text(value)} is taken more often than it was enqueued"
+                reason = f"{short_text(value)} is taken more often than it was enqueued before"
                 yield Anomaly("duplicated" if offered[key] else "unexpected", reason, (call,))
+        offered.update(distinct(call.operation.value) for call in waiting)
         if consistency == LINEARIZABLE:
             yield from reordered([call for call in enqueues if offered[distinct(call.operation.value)] == 1], calls)
         empties = [
@@ -244,43 +268,62 @@ class GrowingSet(Workload):
         else:
             require(result is None, "no result of add", result)
 
+    def observes(self, call: Any) -> bool:
+        return len(call.result) > len(self.first) if call.is_stale else super().observes(call)
+
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        for calls in by_key(history) if consistency == INVARIANTS else ():
+            if not has_final_answer(calls, "read"):
+                seen = {distinct(value) for read in answered(calls, "read")[-1:] for value in read.result}
+                if any(distinct(add.operation.value) not in seen for add in answered(calls, "add")):
+                    return "elements are never read, and no final read shows whether they are lost"
+        return super().lacks_evidence(history, consistency)
+
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Sort the reads by size, with the additions between them, and compare that order with real time.
 
-        The invariant concerns only the last read: it has the elements of earlier additions and reads.
+        The invariants allow stale reads, except the last: it has the elements of earlier additions and reads.
         """
         reads = answered(calls, "read")
+        adds: dict[Hashable, list[ClientCall]] = {}
+        for call in (call for call in calls if call.operation.function == "add"):
+            adds.setdefault(distinct(call.operation.value), []).append(call)
         if consistency == INVARIANTS and reads:
             last = set(map(distinct, reads[-1].result))
             for read in (read for read in reads if read.completed < reads[-1].invoked):
                 for value in (value for value in read.result if distinct(value) not in last):
                     yield Anomaly("lost", f"{short_text(value)} was read, but not in the end", (read, reads[-1]))
+            for read in reads[:-1]:
+                yield from invented(read, set(map(distinct, self.first)), adds)
             del reads[:-1]
-        adds: dict[Hashable, list[ClientCall]] = {}
-        for call in (call for call in calls if call.operation.function == "add"):
-            adds.setdefault(distinct(call.operation.value), []).append(call)
         yield from self._disorder(sorted(reads, key=lambda read: len(read.result)), adds)
 
     def _disorder(self, reads: Sequence[Any], adds: Mapping[Hashable, list[ClientCall]]) -> Iterator[Anomaly]:
         known, latest, previous = set(map(distinct, self.first)), None, list[ClientCall]()
         for _, group in groupby(reads, key=lambda read: len(read.result)):
             for read in (equal := list(group)):
-                values = {distinct(value): value for value in read.result}
-                if len(values) < len(read.result):
-                    yield Anomaly("duplicated", "an element occurs twice", (read,))
+                values = dict.fromkeys(map(distinct, read.result))
                 if not known <= values.keys():
                     reason = "each read has an element that the other lacks" if previous else "an initial one is absent"
                     yield Anomaly("lost", reason, (*previous, read))
                 new = [key for key in values if key not in known]
-                for key in new:
-                    if key not in adds or adds[key][0].invoked > read.completed:
-                        yield Anomaly("unexpected", f"{short_text(values[key])} was not added before", (read,))
+                yield from invented(read, known, adds)
                 yield from missed(latest, [add for key in new for add in adds[key]], "stale")
                 latest = max(filter(None, [latest, *(adds[key][0] for key in new)]), key=invocation, default=None)
                 known, previous = set(values), [read]
             yield from missed(latest, equal, "stale")
             latest = max(filter(None, [latest, *equal]), key=invocation)
         yield from missed(latest, [add for key in adds if key not in known for add in adds[key]], "lost", previous)
+
+
+def invented(read: Any, known: set[Hashable], adds: Mapping[Hashable, list[ClientCall]]) -> Iterator[Anomaly]:
+    """Yield an anomaly if a read has an element twice, or one that is neither known nor added before its end."""
+    values = {distinct(value): value for value in read.result}
+    if len(values) < len(read.result):
+        yield Anomaly("duplicated", "an element occurs twice", (read,))
+    for key, value in values.items():
+        if key not in known and (key not in adds or adds[key][0].invoked > read.completed):
+            yield Anomaly("unexpected", f"{short_text(value)} was not added before", (read,))
 
 
 def invocation(call: ClientCall) -> int:
@@ -384,18 +427,35 @@ class Bank(Workload):
         return "{" + ", ".join(f"{account} {amount}" for account, amount in sorted(state.amounts)) + "}"
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
-        """All reads have the same total, and no negative balance."""
+        """All reads have the same total, no negative balance, and no money in accounts that nothing explains."""
         reads = answered(calls, "read")
+        transfers = [call for call in calls if call.operation.function == "transfer"]
+        named = {account for call in transfers for account in transfer_of(call.operation)[:2]}
+        done = [call for call in answered(calls, "transfer") if call.result is not Refusal.INSUFFICIENT_FUNDS]
+        largest = max(done, key=lambda call: moved_amount(call.operation), default=None)
         for read in reads:
             amounts = balances(read.result).values()
             if any(type(amount) is not int for amount in amounts):
                 yield Anomaly("nil-balance", "a balance is not a whole number", (read,))
-            total = sum(balances(reads[0].result if self.first is None else self.first).values())
+            first = balances(reads[0].result if self.first is None else self.first)
+            total = sum(first.values())
+            causes = (reads[0], read) if self.first is None else (read,)
             if sum(amounts) != total:
-                causes = (reads[0], read) if self.first is None else (read,)
                 yield Anomaly("wrong-total", f"the total is {sum(amounts)} instead of {total}", causes)
             if min(amounts, default=0) < 0 and not self.allows_overdraft:
                 yield Anomaly("negative-value", "a balance is negative; the model overdraft-bank allows that", (read,))
+            for account, _ in sorted(nonzero(balances(read.result))):
+                if account not in first and account not in named:
+                    yield Anomaly("unexpected-key", f"no transfer explains the account {account}", causes)
+            if largest and total < moved_amount(largest.operation) and not self.allows_overdraft:
+                yield Anomaly("wrong-total", f"the total {total} is less than a successful transfer", (largest, read))
+
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        has_transfers = any(call.operation.function == "transfer" for call in history.calls)
+        is_total_compared = self.first is not None or len(answered(history.calls, "read")) != 1
+        if consistency == INVARIANTS and has_transfers and not is_total_compared:
+            return "the total of the only read cannot be compared with another: give --initial"
+        return super().lacks_evidence(history, consistency)
 
 
 class OverdraftBank(Bank):
@@ -416,6 +476,11 @@ def balances(value: Any) -> dict[str, Any]:
 
 def nonzero(accounts: Mapping[str, int]) -> frozenset[tuple[str, int]]:
     return frozenset((account, amount) for account, amount in accounts.items() if amount)
+
+
+def moved_amount(operation: Operation) -> int:
+    transfer = transfer_of(operation)
+    return 0 if transfer.payer == transfer.payee else transfer.amount
 
 
 def transfer_of(operation: Operation) -> Transfer:
