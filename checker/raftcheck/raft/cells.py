@@ -98,5 +98,5 @@ class RaftCheck:
         options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
         with suppress(AsymmetryError):  # own rules may treat the servers differently
             return explore(self.system(cell), chosen, symmetry=self.symmetry, **options)
-        # Fingerprints with and without symmetry cannot be compared.
-        return explore(self.system(cell), chosen, symmetry=False, **options | {"fingerprints": False})
+        options["fingerprints"] = False  # those with and without symmetry cannot be compared
+        return explore(self.system(cell), chosen, symmetry=False, **options)

@@ -26,7 +26,7 @@ NOT_EXERCISED = [
 UNSEEN = ["count-learners"]
 """Not found with seed 1, but with others."""
 
-INVISIBLE = [name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", PROGRESS)]
+INVISIBLE = [name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", PROGRESS) and name not in FOUND]
 STUCK = [name for name, mutant in MUTANTS.items() if mutant.invisible == PROGRESS]
 """They break no safety property."""
 
