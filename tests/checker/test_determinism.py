@@ -5,15 +5,14 @@ import random
 import time
 from collections.abc import Callable
 from dataclasses import dataclass
-from enum import IntEnum
 from itertools import count
-from typing import Any, NamedTuple
+from typing import Any
 
 import pytest
 
 from raftcheck import Deliver, ModelError, Network, Send, Step, System, always, explore, simulate
 from raftcheck.explore import Mode
-from raftcheck.explore.determinism import has_same_types, in_reverse
+from raftcheck.explore.determinism import in_reverse
 from raftcheck.raft.process import Node
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
@@ -186,44 +185,6 @@ def test_every_step_is_repeated(mode: Mode) -> None:
     assert min(receiver.calls.values()) > 1
 
 
-class First(NamedTuple):
-    number: int
-
-
-class Second(NamedTuple):
-    number: int
-
-
-class Order(IntEnum):
-    FIRST = 1
-
-
-EQUAL: dict[str, tuple[Any, Any]] = {
-    "named tuples": (First(1), Second(1)),
-    "an enum and its number": (Order.FIRST, 1),
-    "a number and a truth value inside": ((0,), (False,)),
-    "inside sets": (frozenset({First(1)}), frozenset({Second(1)})),
-    "inside records": (Deliver(0, First(1)), Deliver(0, Second(1))),
-}
-
-
-@pytest.mark.parametrize("mode", MODES)
-@pytest.mark.parametrize("name", EQUAL)
-def test_equal_values_of_different_types_get_no_verdict(name: str, mode: Mode) -> None:
-    """The explorers would take the second message for the first one, and never explore what it does."""
-    one, other = EQUAL[name]
-
-    class OneAfterTheOther(Sender):
-        def inputs(self, state: int) -> tuple[str, ...]:
-            return ("go",) if state < 2 else ()
-
-        def step(self, state: int, input: Any) -> Step | None:
-            return None if isinstance(input, Deliver) else Step(state + 1, (Send(1, (one, other)[state]),))
-
-    with pytest.raises(ModelError, match="are equal, but of different types"):
-        explore(System([OneAfterTheOther(), Model(lambda state: None)]), [], mode=mode)
-
-
 class KnowsItsPid(Model):
     """A process that remembers the last pid for which it was started."""
 
@@ -252,10 +213,3 @@ def test_a_missing_comma_is_an_error(mode: Mode) -> None:
     sends: Any = Send(0, "x")
     with pytest.raises(ModelError, match="expected a tuple of Send"):
         explore(System([Model(lambda state: Step(state, sends))]), [], mode=mode)
-
-
-def test_types_inside_reversed_sets_are_compared() -> None:
-    """A step that is repeated gets sets in the opposite order, and may return them."""
-    first, second = frozenset({First(1), First(2)}), frozenset({Second(1), Second(2)})
-    assert has_same_types(first, in_reverse(first))
-    assert not has_same_types(in_reverse(first), second)

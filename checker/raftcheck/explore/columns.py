@@ -7,6 +7,7 @@ from typing import Any, Generic, TypeVar
 
 import numpy as np
 
+from raftcheck.explore.equality import is_identical
 from raftcheck.explore.kernels.rows import EMPTY, get, move_entries, put
 from raftcheck.explore.kernels.tables import CLOSE, Questions
 
@@ -40,6 +41,31 @@ class Interner(Generic[T]):
 
     def __len__(self) -> int:
         return len(self.values)
+
+
+class ExactInterner(Interner[T]):
+    """An interner in which equal values get different numbers, unless they are identical."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._equal: dict[T, list[int]] = {}
+
+    def number(self, value: T) -> int:
+        number = self.known(value)
+        if number < 0:
+            number = len(self.values)
+            self._equal.setdefault(value, []).append(number)
+            self.values.append(value)
+        return number
+
+    def known(self, value: T) -> int:
+        for number in self._equal.get(value, ()):
+            if is_identical(self.values[number], value):
+                return number
+        return -1
+
+    def __contains__(self, value: T) -> bool:
+        return self.known(value) >= 0
 
 
 class Column:

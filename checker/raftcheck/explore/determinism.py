@@ -72,7 +72,6 @@ class Repetition:
     def __init__(self, semantics: Semantics) -> None:
         self._semantics, self._system = semantics, semantics.system
         self._reversed: dict[Value, Value] = {}
-        self._first_equal: dict[Value, Value] = {}
 
     def verify(self, answers: Answers) -> None:
         # Last process first: a process object that several pids share must not remember the last pid.
@@ -83,8 +82,6 @@ class Repetition:
                     f"process {pid} starts in {text_of(first)} at the first call, in {text_of(again)} at the second: "
                     f"{REMEDY}"
                 )
-            for value in (again.state, *(send.message for send in again.sends)):
-                self._require_one_type(value)
         for pid, before, input in reversed(answers.steps):
             self.verify_result(pid, before, input, self._semantics.step(pid, before, input))
         for pid, state in reversed(answers.inputs):
@@ -94,8 +91,6 @@ class Repetition:
                     f"process {pid} in {state!r} has the inputs {known} at the first call, {inputs} at the second: "
                     f"{REMEDY}"
                 )
-            for input in inputs:
-                self._require_one_type(input)
         for observation in reversed(answers.observations):
             self._verify_observation(observation)
 
@@ -113,19 +108,6 @@ class Repetition:
                 f"process {pid} is not deterministic. State: {before!r}. Input: {input!r}. First result: "
                 f"{text_of(first)}. Second result: {text_of(again)}. Hint: {REMEDY}"
             )
-        if isinstance(again, Step):
-            self._require_one_type(again.state)
-            for send in again.sends:
-                self._require_one_type(send.message)
-
-    def _require_one_type(self, value: Value) -> None:
-        known = self._first_equal.setdefault(value, value)
-        if not has_same_types(known, value):
-            raise ModelError(
-                f"{known!r} and {value!r} are equal, but of different types, so the checker cannot tell them apart. "
-                "Hint: use frozen dataclasses or a field that differs; NamedTuple, IntEnum and bool are equal to other "
-                "tuples and numbers"
-            )
 
     def _is_same(self, first: Answer, again: Answer) -> bool:
         """Return whether two results are equal, up to a message order that the network ignores."""
@@ -140,7 +122,6 @@ class Repetition:
         scenario = self._system.scenario
         ghost, pid, before, input, step, after = observation
         again = ghost_after(scenario.observe(ghost, pid, before, input, step)) if scenario is not None else after
-        self._require_one_type(again)
         if again != after:
             raise ModelError(
                 f"the scenario is not deterministic. Ghost: {ghost!r}. Process {pid} in state {before!r} was given "
@@ -186,22 +167,6 @@ def in_reverse(value: Any) -> Any:
 def with_fields(value: Any, fields: dict[str, Any], replace: Any) -> Any:
     changed = {name: new for name, old in fields.items() if (new := in_reverse(old)) is not old}
     return replace(value, **changed) if changed else value
-
-
-def has_same_types(one: Any, other: Any) -> bool:
-    """Return whether two equal values have the same types at every depth."""
-    if one is other:
-        return True
-    if isinstance(one, frozenset) and isinstance(other, frozenset):  # one may be an OrderedSet
-        items = {item: item for item in one}
-        return all(has_same_types(items[item], item) for item in other)
-    if type(one) is not type(other):
-        return False
-    if isinstance(one, tuple):
-        return all(map(has_same_types, one, other))
-    fields = dataclasses.fields(one) if dataclasses.is_dataclass(one) else ()
-    names = getattr(one, "__struct_fields__", [field.name for field in fields])
-    return all(has_same_types(getattr(one, name), getattr(other, name)) for name in names)
 
 
 def contents_of(state: Any) -> tuple[int, str]:

@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 import numpy as np
 
-from raftcheck.explore.columns import Array, Column, Interner
+from raftcheck.explore.columns import Array, Column, ExactInterner, Interner
 from raftcheck.explore.monitor import Monitor
 from raftcheck.explore.symmetry import inverse
 from raftcheck.explore.tables import Tables
@@ -25,7 +25,7 @@ class Broken(NamedTuple):
 
 
 class View:
-    """One view of a property, applied to every value. Values and results are numbered; equal results share a number.
+    """One view of a property, applied to every value. Values and results are numbered; identical ones share a number.
 
     `renamed` has the numbers of all renamings of each value. If the view of two values is equal under every renaming,
     they share a *signature*, and only one of them needs to be judged.
@@ -33,7 +33,7 @@ class View:
 
     def __init__(self, value: Callable[[int], Value], view: Callable[[Any], Any] | None, renamed: Column) -> None:
         self._value, self._view, self._renamed = value, view, renamed
-        self._seen: Interner[Any] = Interner()
+        self._seen: Interner[Any] = ExactInterner()
         self._signatures: Interner[bytes] = Interner()
         self._number_of, self._signature_of = Column(), Column()
         self._representatives: dict[int, int] = {}

@@ -14,7 +14,7 @@ from functools import cache
 from typing import TypeVar
 
 from raftcheck.explore.limits import Watch
-from raftcheck.explore.monitor import ARGUMENTS, Evaluator
+from raftcheck.explore.monitor import Evaluator
 from raftcheck.explore.result import Counterexample, Event
 from raftcheck.explore.semantics import Semantics
 from raftcheck.explore.shorten import NEVER_TRUE, counterexample
@@ -89,15 +89,16 @@ class Behaviours:
         found = counterexample(self._semantics, claim.name, path[0]) if path else None
         return found and replace(found, explanation="no process can do anything")
 
-    def _obligations(self, claim: Property) -> Iterator[tuple[list[bool], list[bool]]]:
+    def _obligations(self, claim: Property) -> Iterator[tuple[Sequence[bool], Sequence[bool]]]:
         """Yield in which states a goal becomes due, and in which it is reached; for each process or pair."""
-        goal, arguments = Evaluator(claim), ARGUMENTS[claim.over]
+        goal = Evaluator(claim)
         if claim.trigger is None:
             yield [n == 0 for n in range(len(self._states))], list(map(goal.is_true_somewhere, self._states))
             return
         trigger = Evaluator(replace(claim, judge=claim.trigger))
-        for seen in zip(*map(arguments, self._states), strict=True):
-            yield list(map(trigger.value, seen)), list(map(goal.value, seen))
+        triggers = zip(*map(trigger.values, self._states), strict=True)
+        goals = zip(*map(goal.values, self._states), strict=True)
+        yield from zip(triggers, goals, strict=True)
 
 
 class FairSearch:

@@ -1,6 +1,6 @@
 """Evaluates properties, each predicate once per distinct argument."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import permutations
 from typing import Any
 
@@ -24,12 +24,16 @@ class Evaluator:
 
     def __init__(self, checked: Property) -> None:
         self.property = checked
-        self._known: dict[Arguments, bool] = {}
+        self._known: dict[tuple[int, Arguments], bool] = {}
 
-    def value(self, arguments: Arguments) -> bool:
-        if arguments not in self._known:
-            self._known[arguments] = self.property.predicate(*arguments)
-        return self._known[arguments]
+    def values(self, state: GlobalState) -> Iterator[bool]:
+        """Yield the result of the predicate for each process (pair, the cluster) in a state."""
+        # The position is part of the key: the state 0 of one process is not the state False of another.
+        for key in enumerate(ARGUMENTS[self.property.over](state)):
+            value = self._known.get(key)
+            if value is None:
+                value = self._known[key] = self.property.predicate(*key[1])
+            yield value
 
     def forget(self, more_than: int = 0) -> None:
         if len(self._known) > more_than:
@@ -37,11 +41,11 @@ class Evaluator:
 
     def is_true_everywhere(self, state: GlobalState) -> bool:
         """Return whether the predicate is true of all processes (pairs, the cluster) in a state."""
-        return all(map(self.value, ARGUMENTS[self.property.over](state)))
+        return all(self.values(state))
 
     def is_true_somewhere(self, state: GlobalState) -> bool:
         """Return whether the predicate is true of some process (pair, the cluster) in a state."""
-        return any(map(self.value, ARGUMENTS[self.property.over](state)))
+        return any(self.values(state))
 
 
 class Monitor:

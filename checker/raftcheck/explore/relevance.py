@@ -9,8 +9,9 @@ from typing import Any, NoReturn
 
 import numpy as np
 
-from raftcheck.explore.columns import Array, Column, Interner, by_kind, questions, with_room
+from raftcheck.explore.columns import Array, Column, ExactInterner, Interner, by_kind, questions, with_room
 from raftcheck.explore.determinism import MIN_CALLS, Repetition
+from raftcheck.explore.equality import is_identical
 from raftcheck.explore.kernels import relevance as kernels
 from raftcheck.explore.kernels.covering import Closures
 from raftcheck.explore.kernels.rows import WORD
@@ -38,10 +39,11 @@ class Effects:
         self._least: list[int] = []
         self._row_of: dict[int, int] = {}
         self._rows, self._to_least, self._from_least = Column(), Column(), Column()
-        self._effects: dict[Value, int] = {}
+        self._results: Interner[Value] = ExactInterner()
+        self._effects: list[int] = []  # by result
         self._is_reply, self._notices = Column(dtype=np.bool_), Column()
         self._word_starts, self._word_counts, self._words = Column(), Column(), Column()
-        self._word_numbers: Interner[Envelope] = Interner()
+        self._word_numbers: Interner[Envelope] = ExactInterner()
         self._renamed_words = Column(len(symmetry.permutations))
         self._awaited: list[tuple[int, int]] = []
         self.executed = 0
@@ -171,16 +173,16 @@ class Effects:
         self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its renamings")
 
     def _number(self, pid: int, before: Value, step: Step, notice: Value | None) -> int:
-        """Return the number of an effect; equal state, sends and notice give the same number."""
-        stays = step.state == before
+        """Return the number of an effect; identical state, sends and notice give the same number."""
+        stays = step.state is before or (step.state == before and is_identical(step.state, before))
         sent = frozenset(self._semantics.envelopes(pid, step.sends))
         if stays and notice is None and not sent:
             return kernels.NOTHING
-        key = (stays, None if stays else step.state, sent, notice)
-        if key not in self._effects:
+        result = self._results.number((stays, None if stays else step.state, sent, notice))
+        if result == len(self._effects):
             known = UNKNOWN if notice is None else self._tables.notices.known(notice)
-            self._effects[key] = self._new_effect(stays and notice is None, known, sent)
-        return self._effects[key]
+            self._effects.append(self._new_effect(stays and notice is None, known, sent))
+        return self._effects[result]
 
     def _new_effect(self, is_reply: bool, notice: int = UNKNOWN, sent: frozenset[Envelope] = frozenset()) -> int:
         words = []

@@ -3,8 +3,10 @@
 import math
 from collections.abc import Iterator
 from functools import cached_property
+from itertools import product
 from typing import Any, NamedTuple
 
+from raftcheck.explore.equality import KnownValues
 from raftcheck.explore.networks import NETWORKS, Contents, after_drop, after_send, deliverable
 from raftcheck.explore.result import Event, GlobalState
 from raftcheck.model import (
@@ -51,6 +53,9 @@ class Semantics:
     """Computes the successors of global states. Caches the results of the system's functions.
 
     Above `max_cached` results, the caches are cleared: long behaviours rarely return to the same state.
+
+    Every value of the model passes through here before an engine compares it. Raises ModelError if two values that may
+    be compared are equal, but not identical. Processes with different objects never share a cache.
     """
 
     def __init__(self, system: System, max_cached: float = math.inf) -> None:
@@ -60,12 +65,15 @@ class Semantics:
         self._pids = range(len(system.processes))
         self._max_cached = max_cached
         behaviours = [id(process) for process in system.processes]
-        self._same_process = [behaviours.index(behaviour) for behaviour in behaviours]
+        self.same_process = [behaviours.index(behaviour) for behaviour in behaviours]
         self.cached_inputs: dict[tuple[int, Value], tuple[Value, ...]] = {}
         self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
         self.cached_moves: dict[tuple[int, Value, Value, Value], Move | None] = {}
-        self._states: dict[Value, Value] = {}  # many steps have equal results, which are stored once
-        self._sends: dict[Value, tuple[Send, ...]] = {}
+        self._states = {first: KnownValues("states") for first in self.same_process}
+        self._inputs = {first: KnownValues("inputs") for first in self.same_process}
+        self._messages = {link: KnownValues("messages") for link in product(self._states, repeat=2)}
+        self.ghosts = KnownValues("ghosts")
+        self._sends: dict[Value, tuple[Send, ...]] = {}  # many steps send the same, which is stored once
         self._numbers: dict[Envelope, int] = {}
         self._initial: GlobalState | None = None
 
@@ -76,7 +84,19 @@ class Semantics:
     @cached_property
     def starts(self) -> list[Step]:
         """The initial state of each process, with its messages and outputs."""
-        return [execute_start(process, pid) for pid, process in enumerate(self.system.processes)]
+        starts = [execute_start(process, pid) for pid, process in enumerate(self.system.processes)]
+        for pid, start in enumerate(starts):
+            self.add_state(pid, start.state)
+            for envelope in self.envelopes(pid, start.sends):
+                self.add_message(envelope)
+        return starts
+
+    def add_state(self, pid: int, state: Value) -> None:
+        self._states[self.same_process[pid]].add(state)
+
+    def add_message(self, envelope: Envelope) -> None:
+        to, sender, message = envelope
+        self._messages[self.same_process[to], self.same_process[sender]].add(message)
 
     @property
     def initial_messages(self) -> list[Envelope]:
@@ -100,7 +120,7 @@ class Semantics:
                 ghost = ghost_after(scenario.observe(ghost, pid, start.state, START, start))
                 if ghost is None:
                     raise ModelError(f"the scenario forbids the start of process {pid}: allow the input START")
-        return ghost
+        return self.ghosts.add(ghost)
 
     def successors(self, state: GlobalState) -> Iterator[Successor]:
         """Yield all successors of a state, always in the same order."""
@@ -141,10 +161,15 @@ class Semantics:
             return self.cached_moves[key]
         except KeyError:
             if len(self.cached_moves) + len(self.cached_inputs) > self._max_cached:
-                for cache in (self.cached_inputs, self.cached_steps, self.cached_moves):
-                    cache.clear()
+                self._clear_caches()
             move = self.cached_moves[key] = self._new_move(pid, before, input, ghost)
             return move
+
+    def _clear_caches(self) -> None:
+        for cache in (self.cached_inputs, self.cached_steps, self.cached_moves, self._sends):
+            cache.clear()
+        for known in (*self._states.values(), *self._inputs.values(), *self._messages.values(), self.ghosts):
+            known.clear()
 
     def _new_move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
         step = self.step(pid, before, input)
@@ -157,26 +182,33 @@ class Semantics:
         after = ghost_after(scenario.observe(ghost, pid, before, input, step)) if scenario is not None else None
         if scenario is not None and after is None:
             return None
-        return Move(event, step, after, self.envelopes(pid, step.sends))
+        return Move(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
 
     def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
         """Return the step of a process, None for a disabled input, or the exception it raised."""
-        key = (self._same_process[pid], before, input)
+        key = (self.same_process[pid], before, input)
         try:
             return self.cached_steps[key]
         except KeyError:
             pass
         step = execute_step(self.system.processes[pid], before, input)
-        if isinstance(step, Step) and self._max_cached == math.inf:
-            state = before if step.state is before else self._states.setdefault(step.state, step.state)
-            step = Step(state, self._sends.setdefault(step.sends, step.sends), step.outputs)
+        if isinstance(step, Step):
+            state = self._states[self.same_process[pid]].add_after(before, step.state)
+            step = Step(state, step.sends and self._stored(pid, step.sends), step.outputs)
         self.cached_steps[key] = step
         return step
 
+    def _stored(self, pid: int, sends: tuple[Send, ...]) -> tuple[Send, ...]:
+        for to, message in sends:
+            if to in self._pids:  # `envelopes` reports an unknown receiver
+                self.add_message(Envelope(int(to), pid, message))
+        return self._sends.setdefault((self.same_process[pid], sends), sends)
+
     def inputs(self, pid: int, local: Value) -> tuple[Value, ...]:
-        key = (self._same_process[pid], local)
+        key = (self.same_process[pid], local)
         if key not in self.cached_inputs:
-            self.cached_inputs[key] = execute_inputs(self.system.processes[pid], local)
+            known = self._inputs[self.same_process[pid]]
+            self.cached_inputs[key] = tuple(map(known.add, execute_inputs(self.system.processes[pid], local)))
         return self.cached_inputs[key]
 
     def envelopes(self, sender: int, sends: tuple[Send, ...]) -> tuple[Envelope, ...]:

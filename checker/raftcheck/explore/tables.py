@@ -10,7 +10,17 @@ from typing import NamedTuple, NoReturn
 
 import numpy as np
 
-from raftcheck.explore.columns import Array, Column, IntegerMap, Interner, by_kind, questions, waiting, with_room
+from raftcheck.explore.columns import (
+    Array,
+    Column,
+    ExactInterner,
+    IntegerMap,
+    Interner,
+    by_kind,
+    questions,
+    waiting,
+    with_room,
+)
 from raftcheck.explore.determinism import Answers, Observation
 from raftcheck.explore.kernels import tables as kernels
 from raftcheck.explore.kernels.covering import Mail
@@ -57,10 +67,11 @@ class Tables:
         self.nodes: Interner[tuple[int, Value]] = Interner()
         self.ghosts: Interner[Value] = Interner()
         self.messages: Interner[Envelope] = Interner()
-        self.notices: Interner[Value] = Interner()
+        self.notices: Interner[Value] = ExactInterner()
         self._inputs: list[Value] = []
         self._examples: list[int] = []
-        self._probes, self._renamed_input = [0, *symmetry.step_probes], cache(symmetry.value)
+        self._probes = [0, *symmetry.step_probes]
+        self._renamed_input = {first: cache(symmetry.value) for first in semantics.same_process}
         self._renamings = len(symmetry.permutations)
         self._step_numbers: dict[tuple[int, Value], int] = {}
         self._scenario = semantics.system.scenario
@@ -112,28 +123,37 @@ class Tables:
 
     def _execute(self, node: int, input: Value, renaming: int) -> Executed:
         pid, before = self.nodes.values[self.renamed_nodes.array[node, renaming]]
-        given = self._renamed_input(input, self.symmetry.permutations[renaming]) if renaming else input
+        rename = self._renamed_input[self.semantics.same_process[pid]]
+        given = rename(input, self.symmetry.permutations[renaming]) if renaming else input
         return Executed(pid, before, given, self.semantics.step(pid, before, given))  # type: ignore[arg-type]
 
     # Numbers
 
     def node(self, pid: int, state: Value) -> int:
         if (pid, state) not in self.nodes:
+            first = len(self.nodes)
             self.number_orbit(self.nodes, self.renamed_nodes, (pid, state), self._rename_node)
+            for renamed in self.nodes.values[first:]:
+                self.semantics.add_state(*renamed)
             self._input_starts.reserve(len(self.nodes))
             self.input_counts.reserve(len(self.nodes))
         return self.nodes.number((pid, state))
 
     def ghost(self, ghost: Value) -> int:
         if ghost not in self.ghosts:
+            first = len(self.ghosts)
             self.number_orbit(self.ghosts, self.renamed_ghosts, ghost, self.symmetry.value)
+            for renamed in self.ghosts.values[first:]:
+                self.semantics.ghosts.add(renamed)
         return self.ghosts.number(ghost)
 
     def message(self, envelope: Envelope) -> int:
         if envelope not in self.messages:
             first = len(self.messages)
             self.number_orbit(self.messages, self.renamed_messages, envelope, self.symmetry.envelope)
-            for to, sender, _ in self.messages.values[first:]:
+            for renamed in self.messages.values[first:]:
+                self.semantics.add_message(renamed)
+                to, sender, _ = renamed
                 self.places.append(self._messages_to[to])
                 self._messages_to[to] += 1
                 self.receivers.append(to)
@@ -229,6 +249,7 @@ class Tables:
         """Show a step to the scenario; with symmetry, its renamings too."""
         ghost, example = key >> 32, self._examples[key & 0xFFFFFFFF]
         after = self._ghost_of(self.ghosts.values[ghost], example, 0)
+        self.semantics.ghosts.add_after(self.ghosts.values[ghost], after)
         for probe, renaming in enumerate(self.symmetry.step_probes, 1):
             renamed = self.ghosts.values[self.renamed_ghosts.array[ghost, renaming]]
             expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[renaming])
