@@ -155,6 +155,9 @@ class RecordCalls(NoticingScenario):
             calls = with_output(calls, pid, output)
         return CallHistory(calls, inner)
 
+    def forbids(self, ghost: CallHistory, pid: int, before: Any, input: Any) -> bool:
+        return self._inner is not None and self._inner.forbids(ghost.inner, pid, before, input)
+
 
 def with_output(calls: tuple[RecordedCall, ...], pid: int, output: Invoke | Return) -> tuple[RecordedCall, ...]:
     own = [call for call in calls if call.id[0] == pid]

@@ -12,7 +12,7 @@ from raftcheck.explore.liveness import Behaviours
 from raftcheck.explore.monitor import require_distinct_names
 from raftcheck.explore.reference import ReferenceSearch
 from raftcheck.explore.result import Arc, Counterexample, Progress, PropertyResult, Result, Verdict
-from raftcheck.explore.shorten import explained
+from raftcheck.explore.shorten import counterexample, explained
 from raftcheck.model import Kind, ModelError, Network, Property, System, Value
 
 if TYPE_CHECKING:
@@ -118,6 +118,11 @@ def _judged_steps(search: Search) -> list[tuple[Value, Value]]:
     return [(before, input) for _, before, input in search.answers().steps if (before, input) in judged]
 
 
+def _check_start(search: Search) -> None:
+    if broken := search.monitor.broken_by_start(search.semantics.first_steps):
+        search.counterexample = counterexample(search.semantics, broken, [])
+
+
 def _check_behaviours(search: Search) -> None:
     """Decide deadlock and liveness, after a search has found nothing else."""
     kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if search.stuck else (Kind.LIVENESS,)
@@ -138,7 +143,9 @@ def _run(search: Search) -> None:
     """
     try:
         try:
-            search.run()
+            _check_start(search)
+            if search.counterexample is None:
+                search.run()
             _check_behaviours(search)
         except Exception as error:
             if not isinstance(error, LimitError | MemoryError):
@@ -167,7 +174,7 @@ def without_garbage_collection() -> Iterator[None]:
 
 
 def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
-    found = search.counterexample and explained(search.counterexample, search.monitor.properties)
+    found = search.counterexample and explained(search.counterexample, search.monitor.properties, search.semantics)
     complete = search.visited_all and search.limit is None
     properties = search.monitor.results(found.violated if found else None, complete)
     return Result(

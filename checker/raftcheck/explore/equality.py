@@ -64,7 +64,7 @@ def is_identical(one: Any, other: Any) -> bool:
     if one is other:
         return True
     kind: type = type(one)
-    return kind is type(other) and comparison_for(kind)(one, other)
+    return type(other) is kind and comparison_for(kind)(one, other)
 
 
 @cache

@@ -19,6 +19,7 @@ from raftcheck.explore.result import Counterexample, Event
 from raftcheck.explore.semantics import Semantics
 from raftcheck.explore.shorten import NEVER_TRUE, counterexample
 from raftcheck.model import Deliver, Kind, Property
+from raftcheck.model.properties import truth_value
 
 N = TypeVar("N", bound=Hashable)
 
@@ -105,7 +106,8 @@ class FairSearch:
     """Finds weakly fair behaviours in a graph. Inputs for which `unfair` is true are never required."""
 
     def __init__(self, edges: Callable[[int], list[Edge]], unfair: Callable[[Hashable], bool] | None) -> None:
-        self._edges, self._is_unfair = edges, cache(unfair or (lambda _: False))
+        self._edges = edges
+        self._is_unfair = cache(lambda event: unfair is not None and truth_value(unfair(event.input), "unfair"))
 
     def lasso(self, triggers: Sequence[bool], goals: Sequence[bool]) -> tuple[list[Event], list[Event]] | None:
         """Return a shortest stem, and a loop, in which no goal follows a trigger. An empty loop stays in its state."""
@@ -122,7 +124,7 @@ class FairSearch:
         return stem, self._loop(entry, components[entry])
 
     def _action(self, event: Event) -> Hashable | None:
-        if event.lost or self._is_unfair(event.input):
+        if event.lost or self._is_unfair(event):
             return None
         return event if isinstance(event.input, Deliver) else event.pid
 

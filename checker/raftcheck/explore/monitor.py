@@ -5,7 +5,7 @@ from itertools import permutations
 from typing import Any
 
 from raftcheck.explore.result import GlobalState, PropertyResult
-from raftcheck.model import Kind, ModelError, Property, Scope, Step, Value
+from raftcheck.model import START, Kind, ModelError, Property, Scope, Step, Value
 from raftcheck.model.properties import RAISED
 
 Arguments = tuple[Any, ...]
@@ -84,6 +84,11 @@ class Monitor:
         found = [e for e in self._missing_step if e.property.predicate(before, input, step)]
         self._missing_step = self._note(found, self._missing_step, depth)
         return next((e.property.name for e in self._always_step if not e.property.predicate(before, input, step)), None)
+
+    def broken_by_start(self, first_steps: Iterable[tuple[int, Step]]) -> str | None:
+        """Do the same for `Semantics.first_steps`."""
+        broken = (self.broken_by_step(pid, start.state, START, start, 0) for pid, start in first_steps)
+        return next(filter(None, broken), None)
 
     @property
     def combinations(self) -> int:

@@ -23,7 +23,7 @@ from raftcheck.model import (
     System,
     Value,
 )
-from raftcheck.model.system import UNHASHABLE, is_hashable, require_hashable
+from raftcheck.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
 
 
 class Successor(NamedTuple):
@@ -91,6 +91,11 @@ class Semantics:
                 self.add_message(envelope)
         return starts
 
+    @property
+    def first_steps(self) -> list[tuple[int, Step]]:
+        """The starts that count as steps, with the input START: those with messages or outputs. Each has its pid."""
+        return [(pid, start) for pid, start in enumerate(self.starts) if start.sends or start.outputs]
+
     def add_state(self, pid: int, state: Value) -> None:
         self._states[self.same_process[pid]].add(state)
 
@@ -115,11 +120,10 @@ class Semantics:
         if scenario is None:
             return None
         ghost = ghost_after(scenario.initial)
-        for pid, start in enumerate(self.starts):
-            if start.sends or start.outputs:
-                ghost = ghost_after(scenario.observe(ghost, pid, start.state, START, start))
-                if ghost is None:
-                    raise ModelError(f"the scenario forbids the start of process {pid}: allow the input START")
+        for pid, start in self.first_steps:
+            ghost = ghost_after(scenario.observe(ghost, pid, start.state, START, start))
+            if ghost is None:
+                raise ModelError(f"the scenario forbids the start of process {pid}: allow the input START")
         return self.ghosts.add(ghost)
 
     def successors(self, state: GlobalState) -> Iterator[Successor]:
@@ -174,11 +178,12 @@ class Semantics:
     def _new_move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
         step = self.step(pid, before, input)
         event = Event(pid, input)
+        scenario = self.system.scenario
         if step is None:
             return None
         if isinstance(step, Exception):
-            return Move(event, None, error=step)
-        scenario = self.system.scenario
+            is_forbidden = scenario is not None and noticing(scenario).forbids(ghost, pid, before, input)
+            return None if is_forbidden else Move(event, None, error=step)
         after = ghost_after(scenario.observe(ghost, pid, before, input, step)) if scenario is not None else None
         if scenario is not None and after is None:
             return None

@@ -9,7 +9,7 @@ from raftcheck.explore.monitor import ARGUMENTS, Evaluator, Monitor
 from raftcheck.explore.result import Counterexample, Event, GlobalState
 from raftcheck.explore.running import MAX_CACHED, Kinds, Run, Taken, kind_of
 from raftcheck.explore.semantics import Semantics, Successor, describe
-from raftcheck.model import Deliver, Envelope, Kind, Network, Property, Step, System
+from raftcheck.model import START, Deliver, Envelope, Kind, Network, Property, Step, System
 from raftcheck.model.properties import RAISED
 
 E = TypeVar("E")
@@ -40,7 +40,7 @@ def first_violation(
     """
     monitor = Monitor([checked for checked in properties if checked.kind is Kind.ALWAYS])
     before = semantics.initial()
-    broken = monitor.broken_by_state(before, 0)
+    broken = monitor.broken_by_start(semantics.first_steps) or monitor.broken_by_state(before, 0)
     if broken is not None:
         return 0, broken
     for position, ((pid, input, _), step, after, _) in enumerate(executed, 1):
@@ -81,6 +81,7 @@ class Shortening:
         claims = [Evaluator(p) for p in properties if p.name == name and p.kind is Kind.ALWAYS]
         self._steps = [claim.property for claim in claims if claim.property.over == "step"]
         self._states = [claim for claim in claims if claim.property.over != "step"]
+        self._starts_broken = Monitor(self._steps).broken_by_start(self._semantics.first_steps) is not None
 
     def violating(self, items: Sequence[Item]) -> list[Item] | None:
         """Execute items up to the violation; return the effective ones, None without violation."""
@@ -88,7 +89,7 @@ class Shortening:
         sent: dict[tuple[int, int], Envelope] = {}
         source: dict[Envelope, tuple[int, int]] = {}
         done: list[Item] = []
-        if not self._holds(run):
+        if self._starts_broken or not self._holds(run):
             return done
         for item in items:
             taken = self._take(run, kinds, sent, item)
@@ -212,9 +213,16 @@ def trapped(found: Counterexample, network: Network, has_goal: bool) -> Countere
     return replace(found, explanation=f"{loss}the goal can never be reached again" if has_goal else NEVER_TRUE)
 
 
-def explained(found: Counterexample, properties: Sequence[Property]) -> Counterexample:
-    """Add the property's explanation of the last step or state, if it has one."""
+def explained(
+    found: Counterexample, properties: Sequence[Property], semantics: Semantics | None = None
+) -> Counterexample:
+    """Add the property's explanation of the last step or state, if it has one.
+
+    Without `semantics`, a violation by the start of a process is not explained.
+    """
     claim = next((checked for checked in properties if checked.name == found.violated), None)
+    if claim and claim.over == "step" and not found.events and semantics:
+        return replace(found, explanation=start_text(claim, semantics))
     if claim is None or claim.explain is None:
         return found
     if claim.over != "step":
@@ -225,3 +233,11 @@ def explained(found: Counterexample, properties: Sequence[Property]) -> Countere
     pid, input, _ = found.events[-1]
     before = found.states[found.length - 1].processes[pid]
     return replace(found, explanation=claim.explanation(before, input, found.steps[-1]))
+
+
+def start_text(claim: Property, semantics: Semantics) -> str | None:
+    """Return why the start of a process breaks a property of steps."""
+    for pid, start in semantics.first_steps:
+        if not claim.predicate(start.state, START, start):
+            return claim.explanation(start.state, START, start) or f"process {pid} starts with {start}"
+    return None

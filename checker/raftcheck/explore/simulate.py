@@ -192,7 +192,8 @@ class Walk:
         self.changes = 0
         self.record: Record | None = None
         self._chooser = Chooser(semantics.system, self.run, seed, faults, rates)
-        self.broken = self.monitor.broken_by_state(self.run.judged(), 0)
+        self.broken = self.monitor.broken_by_start(semantics.first_steps)
+        self.broken = self.broken or self.monitor.broken_by_state(self.run.judged(), 0)
 
     @property
     def is_at_its_end(self) -> bool:
@@ -258,7 +259,7 @@ class Simulator:
                 if found is None:
                     raise RuntimeError(f"the walk does not violate {walk.broken!r} again: this is a bug in the checker")
                 executed = counterexample(Semantics(self._semantics.system), walk.broken, found)
-                self.counterexample = explained(executed, self._properties)
+                self.counterexample = explained(executed, self._properties, self._semantics)
                 return
 
     def verify_deterministic(self) -> None:

@@ -31,6 +31,7 @@ from raftcheck.explore.semantics import Semantics, ghost_after
 from raftcheck.explore.symmetry import Symmetry, compose
 from raftcheck.model import Deliver, Envelope, ModelError, Network, NoticingScenario, Step, Value
 from raftcheck.model.properties import RAISED
+from raftcheck.model.system import noticing
 
 FORBIDDEN = 2**31 - 2
 """Takes the place of the ghost after a step that the scenario forbids."""
@@ -76,6 +77,7 @@ class Tables:
         self._step_numbers: dict[tuple[int, Value], int] = {}
         self._scenario = semantics.system.scenario
         self._noticed: dict[int, list[Value | None]] = {}
+        self._raising: set[int] = set()  # steps; each is a violation as soon as the scenario allows it
         self._allowed: dict[tuple[int, int], bool] = {}
         self._input_starts, self.input_counts = Column(fill=kernels.UNKNOWN), Column()
         self._input_steps = Column()
@@ -238,7 +240,8 @@ class Tables:
         node, message = key >> 32, key & 0xFFFFFFFF
         _, sender, content = self.messages.values[message]
         step = self.step(node, Deliver(sender, content))
-        if step != kernels.DISABLED and self.semantics.system.network is Network.LOSSY_DUPLICATING:
+        has_result = step != kernels.DISABLED and step not in self._raising
+        if has_result and self.semantics.system.network is Network.LOSSY_DUPLICATING:
             _, before, _, done = self.executed(step)
             if done.state == before and not done.sends and self.step_rows.array[step, kernels.NOTICE] < 0:
                 self._judge(step)
@@ -261,6 +264,9 @@ class Tables:
     def _ghost_of(self, ghost: Value, number: int, probe: int) -> Value | None:
         """Return the ghost after a step, as it is (probe 0) or under one of the probes."""
         assert self._scenario is not None
+        if number in self._raising:
+            pid, before, input, _ = self.executed(number, self._probes[probe])
+            return None if noticing(self._scenario).forbids(ghost, pid, before, input) else ghost
         if isinstance(self._scenario, NoticingScenario):
             notice = self._noticed[number][probe]
             return ghost if notice is None else ghost_after(self._scenario.update(ghost, notice))
@@ -275,6 +281,8 @@ class Tables:
         The state after the step is numbered only now, so states behind forbidden steps never get numbers.
         """
         executed = self.executed(number)
+        if number in self._raising:
+            raise BrokenStepError(RAISED, self.node(executed.pid, executed.before), executed.input)
         for pid, before, input, step in (executed, *(self.executed(number, probe) for probe in self._probes[1:])):
             broken = self.monitor.broken_by_step(pid, before, input, step, self.depth)
             if broken is not None:
@@ -295,7 +303,8 @@ class Tables:
             pid, before = self.nodes.values[node]
             step = self.semantics.step(pid, before, input)
             if isinstance(step, Exception):
-                raise BrokenStepError(RAISED, node, input)
+                self._step_numbers[key] = self._add_raising_step(node, input)
+                return self._step_numbers[key]
             renamed = [self._renamed(node, input, step, renaming) for renaming in self.symmetry.step_probes]
             self._step_numbers[key] = kernels.DISABLED if step is None else len(self._inputs)
             if step is not None:
@@ -318,6 +327,18 @@ class Tables:
         self.befores.append(node)
         notice = -1 if self._scenario is None else self._notice_of(len(self._inputs) - 1, named)
         self.step_rows.append((kernels.UNKNOWN, notice, False, 0, 0, named[0].pid))
+
+    def _add_raising_step(self, node: int, input: Value) -> int:
+        """Number a step that raised, with a notice of its own. Raises BrokenStepError if nothing can forbid it."""
+        if self._scenario is None:
+            raise BrokenStepError(RAISED, node, input)
+        number = self.befores.append(node)
+        self._inputs.append(input)
+        self._raising.add(number)
+        self._examples.append(number)
+        pid, _ = self.nodes.values[node]
+        self.step_rows.append((kernels.UNKNOWN, self.notices.number(object()), False, 0, 0, pid))
+        return number
 
     def _notice_of(self, number: int, named: list[Executed]) -> int:
         """Return the number of the scenario's notice of a step, -1 if it has none.
@@ -346,7 +367,8 @@ class Tables:
         for key, after in zip(self.ghost_after.keys[is_entry], self.ghost_after.values[is_entry], strict=True):
             executed = self.executed(self._examples[int(key) & 0xFFFFFFFF])
             ghost = None if after == FORBIDDEN else self.ghosts.values[after]
-            observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, ghost))
+            if isinstance(executed.step, Step):
+                observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, ghost))
         return Answers(
             [nodes[node] for node in opened],
             [(*nodes[node], input) for node, input in self._step_numbers],
@@ -394,7 +416,7 @@ class Tables:
             example = self._examples[notice]
             _, _, input, step = self.executed(example)
             result[notice, 0] = notice
-            for renaming in range(1, self._renamings):
+            for renaming in () if example in self._raising else range(1, self._renamings):
                 renamed = self._renamed(int(self.befores.array[example]), input, step, renaming)
                 result[notice, renaming] = self.notices.known(self._scenario.notice(*renamed))
         return result

@@ -62,7 +62,7 @@ class Start(enum.Enum):
 
 
 START: Final = Start.START
-"""The input that a scenario sees for a process that starts with messages or outputs."""
+"""The input that a scenario and a property of steps see for a process that starts with messages or outputs."""
 
 
 class Process(Protocol):

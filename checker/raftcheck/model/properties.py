@@ -1,11 +1,11 @@
 """Properties to check: safety, witnesses, recoverability, liveness."""
 
 import enum
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from raftcheck.model.system import ModelError
+from raftcheck.model.system import ModelError, is_hashable
 
 Scope = Literal["process", "pair", "cluster", "step"]
 Predicate = Callable[..., bool]
@@ -92,7 +92,7 @@ class Property:
     def says(self, *seen: Any) -> bool:
         """Return the predicate's result for arguments to which the views were applied already.
 
-        Raises ModelError if it raises, or for a result that is always true in Python, such as a generator.
+        Raises ModelError if it raises, or if its result is not a truth value.
         """
         try:
             answer: Any = self.judge(*seen)
@@ -105,9 +105,7 @@ class Property:
             ) from error
         if answer is True or answer is False:
             return answer
-        if answer is NotImplemented or callable(answer) or isinstance(answer, Iterator | Awaitable):
-            raise ModelError(f"the predicate of {self.name!r} returned {answer!r}: expected True or False")
-        return bool(answer)
+        return truth_value(answer, f"the predicate of {self.name!r}")
 
     def explanation(self, *arguments: Any) -> str | None:
         """Return why the predicate is false for these arguments. An error in `explain` must not hide the violation."""
@@ -118,6 +116,16 @@ class Property:
 
     def _seen(self, state: Any) -> Any:
         return self.view(state) if self.view else state
+
+
+def truth_value(answer: Any, source: str) -> bool:
+    """Return an answer that equals True or False, as 1 and numpy's bool do. Raises ModelError for any other.
+
+    Python takes [False] for true, and the None of a forgotten `return` for false.
+    """
+    if not (is_hashable(answer) and answer in (True, False)):
+        raise ModelError(f"{source} returned {answer!r}: expected True or False; use all(), any() or bool()")
+    return bool(answer)
 
 
 def always(
@@ -144,6 +152,7 @@ def always_step(
 ) -> Property:
     """Claim that predicate(before, input, step) is true of every step of any process.
 
+    If a process starts with messages or outputs, that is a step too: its input is START, `before` is its first state.
     `explain` takes the same arguments and returns in words why the claim is false.
     """
     return Property(name, Kind.ALWAYS, "step", predicate, source, symmetric=symmetric, explain=explain)

@@ -4,7 +4,7 @@ import enum
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, NamedTuple, Protocol
+from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
 from raftcheck.model.process import Process, Step, Value
 
@@ -72,6 +72,9 @@ class Scenario(Protocol):
     Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
     delivery is forbidden stays in the network; on an ORDERED network it also blocks all messages behind it. To let a
     process ignore a message, return None from `Process.step`.
+
+    If the process raises, there is no step. The exception is a violation, unless `observe` returns FORBID before it
+    reads its argument `step`.
     """
 
     @property
@@ -102,6 +105,28 @@ class NoticingScenario(ABC):
         """Return the ghost after the step, or FORBID to exclude the step."""
         notice = self.notice(pid, before, input, step)
         return ghost if notice is None else self.update(ghost, notice)
+
+    def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
+        """Return whether an input is forbidden, whatever its step is. It is asked only if the process raises.
+
+        Override this if `notice` reads the step even for an input that is forbidden anyway.
+        """
+        try:
+            return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
+        except MemoryError:
+            raise
+        except Exception:
+            return False
+
+
+class UnknownStep(Step):
+    """The step of a process that raised. Reading it raises, because a guessed step could hide the exception."""
+
+    def _refuse(self, *_: Any) -> NoReturn:
+        raise LookupError("the process raised, so there is no step")
+
+    state = sends = outputs = property(_refuse)
+    __iter__ = __getitem__ = __eq__ = __ne__ = __hash__ = _refuse
 
 
 class NoticeEverything(NoticingScenario):

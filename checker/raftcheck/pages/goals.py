@@ -57,6 +57,9 @@ def find(narrator: Narrator, address: str, text: str, progress: Callable[[Progre
         return Way("Nothing can happen after an exception.")
     if claim.over == "step" and cursor.last_step and not claim.predicate(*cursor.last_step):
         return Way(f"{name}: true of the last step already.")
+    if claim.over == "step":  # a resumed system starts by sending the messages in flight, which is not a real step
+        is_false = claim.judge
+        claim = replace(claim, judge=lambda before, input, step: input is START or is_false(before, input, step))
     result = search(resumed(narrator.semantics.system, cursor.state), claim, progress)
     if found := result.counterexample:
         steps = counted(found.length, "step")

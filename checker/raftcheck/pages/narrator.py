@@ -12,7 +12,7 @@ from raftcheck.explore import Counterexample, Event, GlobalState
 from raftcheck.explore.monitor import ARGUMENTS
 from raftcheck.explore.running import MAX_CACHED
 from raftcheck.explore.semantics import Semantics, Successor, describe
-from raftcheck.model import Envelope, Kind, ModelError, Property, System
+from raftcheck.model import START, Envelope, Kind, ModelError, Property, System
 from raftcheck.model.properties import RAISED
 from raftcheck.pages.page import Arrow, Note, Page, PageStep, Picture
 from raftcheck.report.labels import Labels, PlainLabels, event_text, fields_of
@@ -143,10 +143,10 @@ class Narrator:
         """Yield the properties that a step breaks, and that held before it. Without a step: those of the state."""
         after = (taken and taken.state) or before
         for claim in self._claims:
-            if claim.over == "step":
-                seen = (
-                    [(before.processes[taken.event.pid], taken.event.input, taken.step)] if taken and taken.step else []
-                )
+            if claim.over == "step" and taken:
+                seen = [(before.processes[taken.event.pid], taken.event.input, taken.step)] if taken.step else []
+            elif claim.over == "step":
+                seen = [(start.state, START, start) for _, start in self.semantics.first_steps]
             else:
                 held = not taken or all(claim.predicate(*each) for each in ARGUMENTS[claim.over](before))
                 seen = list(ARGUMENTS[claim.over](after)) if held else []

@@ -52,6 +52,9 @@ class CellObserver(NoticingScenario):
                 return noticed, count, max(terms[0], min(before.server.current_term, terms[-1]))
         return noticed, "", 0
 
+    def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
+        return self.observe(history, pid, before, input, Step(before)) is FORBID
+
     def update(self, history: History, notice: tuple[Notice, str, int]) -> Value:
         noticed, count, term = notice
         if count and self._terms.get((count, getattr(history, count)), term) != term:

@@ -193,6 +193,10 @@ class Observer(NoticingScenario):
         )
         return None if noticed == NOTHING else noticed
 
+    def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
+        """A step without an effect stands for the missing one: the bounds forbid it least."""
+        return self.observe(history, pid, before, input, Step(before)) is FORBID
+
     def _is_forbidden(self, pid: int, before: Node, input: ModelInput | Deliver, is_ignored: bool) -> bool:
         bounds = self.bounds
         if isinstance(input, Deliver) and ((pid, input.sender) in bounds.cut or (input.sender, pid) in bounds.cut):
