@@ -10,6 +10,7 @@ from raftcheck.explore.result import (
     Progress,
     PropertyResult,
     Result,
+    Unused,
     Verdict,
     VerificationError,
 )
@@ -28,6 +29,7 @@ __all__ = [
     "SimulatedProperty",
     "Simulation",
     "TooManyStatesError",
+    "Unused",
     "Verdict",
     "VerificationError",
     "explore",

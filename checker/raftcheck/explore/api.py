@@ -9,10 +9,14 @@ from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 from raftcheck.explore.determinism import verify_deterministic
 from raftcheck.explore.limits import LimitError, Limits, peak_memory
 from raftcheck.explore.liveness import Behaviours
-from raftcheck.explore.monitor import require_distinct_names
+from raftcheck.explore.monitor import Monitor, require_distinct_names
+from raftcheck.explore.orbits import verify_symmetric
 from raftcheck.explore.reference import ReferenceSearch
-from raftcheck.explore.result import Arc, Counterexample, Progress, PropertyResult, Result, Verdict
+from raftcheck.explore.result import Arc, Counterexample, Progress, PropertyResult, Result, Unused, Verdict
+from raftcheck.explore.semantics import Semantics
 from raftcheck.explore.shorten import counterexample, explained
+from raftcheck.explore.unused import Usage
+from raftcheck.explore.variables import Variables
 from raftcheck.model import Kind, ModelError, Network, Property, System, Value
 
 if TYPE_CHECKING:
@@ -23,6 +27,8 @@ if TYPE_CHECKING:
 Search: TypeAlias = "CoveringSearch | ExactSearch | MergingSearch | ReferenceSearch"
 Mode = Literal["covering", "exact", "merging", "reference"]
 MODES: tuple[Mode, ...] = get_args(Mode)
+
+NO_TRANSITION = "the model has no transition: no input or message changes its initial state"
 
 
 def explore(
@@ -111,10 +117,13 @@ def _new_search(
     return compiled(system, properties, limits, progress, symmetry, workers)
 
 
+def _step_monitor(search: Search) -> Monitor:
+    return search.monitor if isinstance(search, ReferenceSearch) else search.tables.monitor
+
+
 def _judged_steps(search: Search) -> list[tuple[Value, Value]]:
     """Return the steps that the scenario has allowed, without the renamings that only verify the symmetry."""
-    monitor = search.monitor if isinstance(search, ReferenceSearch) else search.tables.monitor
-    judged = {(before, input) for _, before, input in monitor.judged_steps}
+    judged = {(before, input) for _, before, input in _step_monitor(search).judged_steps}
     return [(before, input) for _, before, input in search.answers().steps if (before, input) in judged]
 
 
@@ -136,12 +145,34 @@ def _check_behaviours(search: Search) -> None:
         search.counterexample = next(filter(None, map(behaviours.violation, claims)), None)
 
 
+def _audit_symmetry(search: Search) -> None:
+    """Raise ModelError if a wrong `relabel` may have hidden states. A counterexample is real in any case."""
+    if isinstance(search, ReferenceSearch) or search.counterexample or not search.visited_all:
+        return
+    if search.symmetry.is_used and search.semantics.system.audit:
+        verify_symmetric(search.semantics, search.symmetry, search.answers(), getattr(search, "probed_once", ()))
+
+
+def _unused(search: Search, mode: Mode) -> tuple[Unused, ...] | None:
+    if not search.semantics.system.audit:
+        return None
+    usage = Usage(search.semantics, search.answers().inputs, _step_monitor(search).judged_steps)
+    return usage.unused(skips_deliveries=mode == "covering")
+
+
+def _has_transition(semantics: Semantics) -> bool:
+    initial = semantics.initial()
+    return any(successor.state != initial for successor in semantics.successors(initial))
+
+
 def _run(search: Search) -> None:
     """Run a search to its end; record an interrupt or lack of memory as its limit.
 
     Raises ModelError if the model is not deterministic; this can also be the reason why a search fails.
     """
     try:
+        search.semantics.initial()  # `initial` may set attributes of a process
+        variables = Variables(search.semantics.system)
         try:
             _check_start(search)
             if search.counterexample is None:
@@ -149,10 +180,11 @@ def _run(search: Search) -> None:
             _check_behaviours(search)
         except Exception as error:
             if not isinstance(error, LimitError | MemoryError):
-                verify_deterministic(search.semantics, search.answers())
+                verify_deterministic(search.semantics, search.answers(), variables)
             raise
         if search.limit is None:
-            verify_deterministic(search.semantics, search.answers())
+            verify_deterministic(search.semantics, search.answers(), variables)
+            _audit_symmetry(search)
     except KeyboardInterrupt:
         search.limit = "interrupted"
     except LimitError as error:
@@ -177,8 +209,13 @@ def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
     found = search.counterexample and explained(search.counterexample, search.monitor.properties, search.semantics)
     complete = search.visited_all and search.limit is None
     properties = search.monitor.results(found.violated if found else None, complete)
+    verdict = verdict_of(found, complete, properties)
+    warning = search.growth.warning if search.growth else None
+    if complete and not found and not _has_transition(Semantics(search.semantics.system)):
+        verdict = "vacuous"
+        warning = NO_TRANSITION
     return Result(
-        verdict=verdict_of(found, complete, properties),
+        verdict=verdict,
         mode=mode,
         complete=complete,
         limit=search.limit,
@@ -197,7 +234,8 @@ def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
         counterexample=found,
         bounds=bounds,
         stuck=search.stuck if complete else None,
-        warning=search.growth.warning if search.growth else None,
+        warning=warning,
+        unused=_unused(search, mode) if complete else None,
     )
 
 

@@ -238,6 +238,7 @@ def combined(cells: Sequence[Result | None], stop: str, seconds: float, noun: st
         cells=len(cells),
         all_states=None,
         stuck=None,
+        unused=None,
         fingerprints=b"",
         arcs=frozenset(arc for result in results for arc in result.arcs),
     )

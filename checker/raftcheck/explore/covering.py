@@ -177,6 +177,10 @@ class CoveringSearch(CompiledSearch):
         """Number of distinct process states; with symmetry, including renamings."""
         return len({state for _, state in self.tables.nodes.values})
 
+    @property
+    def probed_once(self) -> Sequence[tuple[int, Value, Value]]:
+        return self._effects.probed_once
+
     def configurations(self) -> Iterator[tuple[tuple[Value, ...], Value]]:
         """Yield the process states and ghost of each combination; with symmetry, one per orbit."""
         return map(self.tables.combination, self.combinations.rows)

@@ -7,17 +7,21 @@ miss random results that are equal by chance, and the order of sets that a step 
 
 import dataclasses
 import operator
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
 from msgspec import Struct, structs
 
 from raftcheck.explore.semantics import Semantics, describe, execute_inputs, execute_start, execute_step, ghost_after
 from raftcheck.explore.symmetry import comparable
+from raftcheck.explore.variables import Change, Variables
 from raftcheck.model import ModelError, Step, Value
 
 MIN_CALLS = 1_000
 """Repeat calls of small models up to this total, so that random results rarely agree."""
+
+MAX_COPIED_ITEMS = 2_000_000
+"""Limit for the resets of changed variables: a large cache would be copied for every call."""
 
 REMEDY = (
     "the result must depend only on the arguments, not on random numbers, time, changing variables or the iteration "
@@ -47,6 +51,10 @@ class Answers(NamedTuple):
     steps: Sequence[tuple[int, Value, Value]]
     observations: Sequence[Observation]
 
+    def first(self, count: int | None) -> "Answers":
+        """Return at most `count` calls of each function."""
+        return Answers(self.inputs[:count], self.steps[:count], self.observations[:count])
+
 
 def remembered(semantics: Semantics) -> Answers:
     """Return all cached calls of a system without symmetry."""
@@ -58,12 +66,32 @@ def remembered(semantics: Semantics) -> Answers:
     return Answers(list(semantics.cached_inputs), list(semantics.cached_steps), observations)
 
 
-def verify_deterministic(semantics: Semantics, answers: Answers) -> None:
+def verify_deterministic(semantics: Semantics, answers: Answers, variables: Variables) -> None:
     """Repeat all calls. Raises ModelError if a result differs."""
     repetition = Repetition(semantics)
     calls = 1 + sum(map(len, answers))
     for _ in range(max(1, MIN_CALLS // calls)):
+        repetition.verify_starts()
         repetition.verify(answers)
+    if changes := list(variables.changes()):
+        verify_independent(repetition, answers, changes)
+
+
+def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequence[Change]) -> None:
+    """Repeat all calls, each with the variables as they were before the search. Raises ModelError."""
+
+    def reset() -> None:
+        for change in changes:
+            change.reset()
+
+    try:
+        repetition.verify(answers.first(MAX_COPIED_ITEMS // sum(change.size for change in changes)), reset)
+    except ModelError as error:
+        reset()  # otherwise the next search would begin with the changed variables, and notice nothing
+        names = ", ".join(dict.fromkeys(map(str, changes)))
+        raise ModelError(f"the model changes {names}: expected all data in states or the ghost; {error}") from error
+    for change in changes:
+        change.restore()
 
 
 class Repetition:
@@ -73,7 +101,7 @@ class Repetition:
         self._semantics, self._system = semantics, semantics.system
         self._reversed: dict[Value, Value] = {}
 
-    def verify(self, answers: Answers) -> None:
+    def verify_starts(self) -> None:
         # Last process first: a process object that several pids share must not remember the last pid.
         for pid, process in reversed([*enumerate(self._system.processes)]):
             first, again = self._semantics.starts[pid], execute_start(process, pid)
@@ -82,9 +110,14 @@ class Repetition:
                     f"process {pid} starts in {text_of(first)} at the first call, in {text_of(again)} at the second: "
                     f"{REMEDY}"
                 )
+
+    def verify(self, answers: Answers, prepare: Callable[[], None] = lambda: None) -> None:
+        """Repeat the calls; call `prepare` before each."""
         for pid, before, input in reversed(answers.steps):
+            prepare()
             self.verify_result(pid, before, input, self._semantics.step(pid, before, input))
         for pid, state in reversed(answers.inputs):
+            prepare()
             known, inputs = self._semantics.inputs(pid, state), execute_inputs(self._system.processes[pid], state)
             if known != inputs and frozenset(known) != frozenset(inputs):
                 raise ModelError(
@@ -92,6 +125,7 @@ class Repetition:
                     f"{REMEDY}"
                 )
         for observation in reversed(answers.observations):
+            prepare()
             self._verify_observation(observation)
 
     def verify_result(self, pid: int, before: Value, input: Value, first: Answer) -> None:

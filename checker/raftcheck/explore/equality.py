@@ -13,7 +13,7 @@ from collections.abc import Set as AbstractSet
 from contextlib import suppress
 from dataclasses import is_dataclass
 from functools import cache, cached_property
-from types import MemberDescriptorType
+from types import FunctionType, MemberDescriptorType, ModuleType
 from typing import Any, TypeVar
 
 from msgspec import Struct
@@ -64,14 +64,14 @@ def is_identical(one: Any, other: Any) -> bool:
     if one is other:
         return True
     kind: type = type(one)
-    return type(other) is kind and comparison_for(kind)(one, other)
+    return type(one) is type(other) and comparison_for(kind)(one, other)
 
 
 @cache
 def comparison_for(kind: type) -> Comparison:
     if kind in (int, bool, str, bytes):
         return operator.eq
-    if issubclass(kind, enum.Enum | type):
+    if issubclass(kind, enum.Enum | type | FunctionType | ModuleType):
         return operator.is_
     if issubclass(kind, Struct):
         return lambda one, other: have_identical_items(astuple(one), astuple(other))
@@ -89,8 +89,14 @@ def has_data_in_attributes(kind: type) -> bool:
         return False
     if is_dataclass(kind) or issubclass(kind, tuple | frozenset | str | bytes):
         return True
-    is_standard = kind.__module__.partition(".")[0] in sys.stdlib_module_names
-    return not (is_standard or issubclass(kind, Mapping | AbstractSet | Sequence))
+    return not (is_standard(kind) or issubclass(kind, Mapping | AbstractSet | Sequence))
+
+
+def is_standard(definition: Any) -> bool:
+    """Return whether a class or function belongs to the standard library."""
+    # Code that is run by `exec` has the module "builtins", and classes that are made at run time have "types".
+    package = str(definition.__module__).partition(".")[0]
+    return package in sys.stdlib_module_names and package not in ("builtins", "types")
 
 
 def comparison_of_contents(kind: type) -> Comparison | None:

@@ -26,7 +26,7 @@ from raftcheck.model import Deliver, Envelope, ModelError, NoticingScenario, Ste
 class Effects:
     """The effects of all messages in all nodes, each computed for one of the node's renamings.
 
-    `executed` counts the deliveries.
+    `executed` counts the deliveries. For the audit, `probed_once` has those that were executed under only one renaming.
     """
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor, tables: Tables) -> None:
@@ -47,6 +47,7 @@ class Effects:
         self._renamed_words = Column(len(symmetry.permutations))
         self._awaited: list[tuple[int, int]] = []
         self.executed = 0
+        self.probed_once: list[tuple[int, Value, Deliver]] = []
         self._new_effect(is_reply=False)
 
     def arrays(self) -> kernels.Effects:
@@ -105,6 +106,8 @@ class Effects:
         self.executed += 1
         if self._probes:
             self._verify(row, message, step, self._probes[(row + message) % len(self._probes)])
+        if len(self._probes) > 1 and self._semantics.system.audit and not isinstance(step, Exception):
+            self.probed_once.append((pid, before, input))
         if step is None:
             return kernels.NOTHING
         if isinstance(step, Exception):

@@ -79,6 +79,15 @@ class PropertyResult:
     witness_depth: int | None = None
 
 
+@dataclass(frozen=True, order=True)
+class Unused:
+    """A kind of input or message that never had an effect on any process of the class named `process`."""
+
+    process: str
+    role: Literal["input", "message"]
+    name: str
+
+
 @dataclass(frozen=True)
 class Progress:
     """Progress of an exploration; `note` names a slow task other than the exploration itself.
@@ -116,6 +125,7 @@ class Result:
       even if all messages are lost there.
     - `stuck`: visited states in which no process can do anything; None in mode "merging", or if not `complete`.
     - `warning`: a likely mistake in the model.
+    - `unused`: the inputs and messages without any effect; None if not `complete`, or without `System.audit`.
     - `cells`: parts that were explored separately. With several, the numbers of states and transitions are sums, in
       which shared ones count repeatedly, and `peak_memory` is that of the largest.
     - `fingerprints`: on request, a hash and the number of renamings of each combination, 8 bytes each. They serve to
@@ -146,6 +156,7 @@ class Result:
     cells: int = 1
     fingerprints: bytes = field(default=b"", repr=False)
     arcs: frozenset[Arc] = field(default=frozenset(), repr=False)
+    unused: tuple[Unused, ...] | None = None
 
 
 class VerificationError(AssertionError):

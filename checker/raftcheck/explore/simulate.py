@@ -7,13 +7,14 @@ from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
 from raftcheck.explore.choosing import Chooser, Faults
-from raftcheck.explore.determinism import remembered, verify_deterministic
+from raftcheck.explore.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftcheck.explore.limits import Limits, Watch, peak_memory
 from raftcheck.explore.monitor import Monitor, require_distinct_names
 from raftcheck.explore.result import Counterexample, Event, GlobalState, Progress
 from raftcheck.explore.running import MAX_CACHED, Run
 from raftcheck.explore.semantics import Semantics
 from raftcheck.explore.shorten import counterexample, explained, shortened
+from raftcheck.explore.variables import Variables
 from raftcheck.model import Kind, ModelError, Property, Step, System, Value
 from raftcheck.model.properties import RAISED
 
@@ -119,14 +120,15 @@ def simulate(
       `frontier` the remaining walks.
     - `record`: called for each step of the first walk. `bounds`: copied to the result.
 
-    Raises ModelError for invalid arguments. Ctrl-C ends the walks with the verdict "inconclusive"; while a violation is
-    being shortened, it returns the shortest one so far.
+    Raises ModelError for invalid arguments, and if it finds that the model is not deterministic. Ctrl-C ends the walks
+    with the verdict "inconclusive"; while a violation is being shortened, it returns the shortest one so far.
     """
     refuse_unless_valid(properties, seed, steps, walks)
     simulator = Simulator(system, properties, faults or Faults(), rates or {}, measure)
     watch = Watch(Limits(max_seconds=max_seconds), progress)
     try:
         simulator.run(seed, steps, walks, watch, record)
+        simulator.verify_deterministic(MIN_CALLS)
     except KeyboardInterrupt:
         simulator.limit = INTERRUPTED
     except RuntimeError:  # the violation could not be reproduced
@@ -235,6 +237,8 @@ class Simulator:
     ) -> None:
         self._properties = tuple(properties)
         self._semantics = Semantics(system, MAX_CACHED)
+        self._semantics.initial()  # `initial` may set attributes of a process
+        self._variables = Variables(system)
         self._faults, self._rates, self._measure = faults, rates, measure
         self._met: Counter[str] = Counter()
         self._figures: dict[str, Figure] = {}
@@ -262,8 +266,10 @@ class Simulator:
                 self.counterexample = explained(executed, self._properties, self._semantics)
                 return
 
-    def verify_deterministic(self) -> None:
-        verify_deterministic(self._semantics, remembered(self._semantics))
+    def verify_deterministic(self, max_calls: int | None = None) -> None:
+        """Repeat the cached calls, at most `max_calls` of each function. Raises ModelError."""
+        answers = remembered(self._semantics).first(max_calls)
+        verify_deterministic(self._semantics, answers, self._variables)
 
     def _go(self, walk: Walk, steps: int, to_come: int, watch: Watch) -> None:
         while len(walk.events) < steps and walk.broken is None and not walk.is_at_its_end:

@@ -39,17 +39,31 @@ def inverse(permutation: Permutation) -> Permutation:
     return tuple(permutation.index(pid) for pid in range(len(permutation)))
 
 
-def renamings(system: System) -> Iterator[Permutation]:
-    """Yield the renamings that exchange only pids with the same process object. Raises ModelError for too many."""
+def groups_of(system: System) -> list[list[int]]:
+    """Return the pids of each process object."""
     groups: dict[int, list[int]] = {}
     for pid, process in enumerate(system.processes):
         groups.setdefault(id(process), []).append(pid)
-    if (count := prod(factorial(len(group)) for group in groups.values())) > MAX_RENAMINGS:
+    return list(groups.values())
+
+
+def generators(system: System) -> Iterator[Permutation]:
+    """Yield renamings from which all others can be composed: an exchange and a rotation in each group."""
+    for group in groups_of(system):
+        for cycle in dict.fromkeys((tuple(group[:2]), tuple(group))) if len(group) > 1 else ():
+            moved = dict(zip(cycle, (*cycle[1:], cycle[0]), strict=True))
+            yield tuple(moved.get(pid, pid) for pid in range(len(system.processes)))
+
+
+def renamings(system: System) -> Iterator[Permutation]:
+    """Yield the renamings that exchange only pids with the same process object. Raises ModelError for too many."""
+    groups = groups_of(system)
+    if (count := prod(factorial(len(group)) for group in groups)) > MAX_RENAMINGS:
         raise ModelError(
             f"the processes have {count:,} renamings, more than {MAX_RENAMINGS:,}: explore without symmetry"
         )
-    for images in product(*map(permutations, groups.values())):
-        yield tuple(to for _, to in sorted(zip(chain(*groups.values()), chain(*images), strict=True)))
+    for images in product(*map(permutations, groups)):
+        yield tuple(to for _, to in sorted(zip(chain(*groups), chain(*images), strict=True)))
 
 
 class Symmetry:
@@ -57,7 +71,8 @@ class Symmetry:
 
     The identity is number 0 in `permutations`. Every step is executed again under `step_probes`: the numbers of all
     other renamings of a small system, and of all exchanges of two processes in a larger one. With `tells_steps_apart`,
-    predicates over steps may depend on process names, so all renamings are used.
+    predicates over steps may depend on process names, so all renamings are used. After a search,
+    `raftcheck.explore.orbits` verifies the others.
     """
 
     def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
@@ -71,6 +86,8 @@ class Symmetry:
         everything = [*range(1, len(self.permutations))]
         exchanges = [n for n in everything if sum(pid != to for pid, to in enumerate(self.permutations[n])) == 2]
         self.step_probes = everything if tells_steps_apart or len(everything) <= MAX_PROBES else exchanges
+        self.probes_all = self.step_probes == everything
+        self.generators = list(generators(system)) if self.is_used else []
 
     def products(self, first: int) -> list[int]:
         """Return the numbers of the compositions of renaming `first` with each renaming after it."""

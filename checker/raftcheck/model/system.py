@@ -160,6 +160,9 @@ class System:
     `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
     the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
     cannot cause a wrong verdict. `relabel` must rename summaries too.
+
+    With `audit`, a complete exploration is followed by a search for mistakes in the model: it lists the inputs and
+    messages without an effect, and verifies `relabel` under the renamings that the exploration did not try.
     """
 
     processes: Sequence[Process]
@@ -168,6 +171,7 @@ class System:
     scenario: Scenario | None = None
     relabel: Callable[[Any, tuple[int, ...]], Any] | None = None
     summarize: Callable[[Any, Any], Value] | None = None
+    audit: bool = True
 
     @property
     def loses_messages(self) -> bool:

@@ -36,6 +36,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         scenario=Observer(bounds),
         relabel=relabel_raft if bounds.is_symmetric else None,
         summarize=summarize,
+        audit=False,  # it costs time, and this model has tests of its own
     )
 
 

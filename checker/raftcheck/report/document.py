@@ -1,6 +1,7 @@
 """Results and counterexamples as JSON documents; counterexamples also in the format of Quint and Apalache (ITF)."""
 
 import enum
+from dataclasses import asdict
 from typing import Any
 
 from raftcheck.explore import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation
@@ -34,6 +35,8 @@ def result_document(
         kind, fields = "simulation", SIMULATION_FIELDS
         figures = {name: figure._asdict() for name, figure in result.figures.items()}
         more = {"exhaustive": False, "steps_per_second": round(result.steps_per_second), "figures": figures}
+    elif result.unused is not None:
+        more = {"unused": [asdict(each) for each in result.unused]}
     if counterexample is None and result.counterexample is not None:
         counterexample = counterexample_document(result.counterexample, labels)
     return {

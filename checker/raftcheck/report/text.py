@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from raftcheck.explore import Counterexample, Result, Simulation, VerificationError
+from raftcheck.explore import Counterexample, Result, Simulation, Unused, VerificationError
 from raftcheck.model import Deliver, Kind
 from raftcheck.report.labels import Labels, PlainLabels, differences, event_text
 
@@ -15,6 +15,8 @@ EXPLANATIONS = {
 }
 
 LIVENESS = "in the end, assuming weak fairness of each process and of the delivery of each message"
+
+MAX_UNUSED_LINES = 10
 
 MARKS = {
     "holds": "✓", "violated": "✗", "missing": "✗", "unknown": "?",
@@ -61,11 +63,19 @@ def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
     yield f"            depth {result.depth}{renamed}{combinations}"
     if result.stuck:
         yield f"  ends      no process can do anything in {counted(result.stuck, 'state')}"
+    yield from _unused_lines(result.unused or ())
     yield f"  executed  {result.local_transitions:,} different steps of {result.local_states:,} process states"
     yield f"  took      {result.seconds:.1f} s, peak memory {result.peak_memory / 2**20:.0f} MiB"
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     titles = {kind: kind.value for kind in Kind} | {Kind.RECOVERABLE: recoverable, Kind.LIVENESS: LIVENESS}
     yield from _property_lines(result.properties, titles, lambda p: "" if p.status == "holds" else f": {p.status}")
+
+
+def _unused_lines(unused: Sequence[Unused]) -> Iterator[str]:
+    for number, each in enumerate(unused[:MAX_UNUSED_LINES]):
+        yield f"  {'' if number else 'unused':10}the {each.role} {each.name} never had an effect on {each.process}"
+    if len(unused) > MAX_UNUSED_LINES:
+        yield f"            and {len(unused) - MAX_UNUSED_LINES:,} more"
 
 
 def _property_lines(
