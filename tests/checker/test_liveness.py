@@ -25,12 +25,14 @@ from raftcheck import (
     explore,
     leads_to,
     no_deadlock,
+    recoverable,
 )
 from raftcheck.explore import Event, liveness
 from raftcheck.explore.limits import LimitError, Watch
 from raftcheck.explore.liveness import FairSearch
 from tests.conftest import cases
 from tests.document.test_tlc import needs_tlc
+from tests.systems.small import Rules
 
 ACTIONS = {
     Event(0, "a"): "process 0", Event(0, "b"): "process 0", Event(1, "a"): "process 1", Event(1, "crash"): None,
@@ -113,22 +115,26 @@ INBOXES = {
 }
 MODULE = r"""---- MODULE Model ----
 EXTENDS Naturals, Sequences
-VARIABLES at, net
-vars == <<at, net>>
+VARIABLES at, net, pending
+vars == <<at, net, pending>>
 P == 0..1
 M == {"m", "n"}
+Duplicates == %s
 Empty == %s
 Has(box, m) == %s
 Take(box, m) == %s
 Put(box, m) == IF m = "" THEN box ELSE %s
 Rules(p, cause) == {r \in {%s} : r[1] = p /\ r[2] = at[p] /\ r[3] = cause}
-Input(p) == \E r \in Rules(p, "i") : at' = [at EXCEPT ![p] = r[4]] /\ UNCHANGED net
+Input(p) == \E r \in Rules(p, "i") : at' = [at EXCEPT ![p] = r[4]] /\ UNCHANGED <<net, pending>>
 Deliver(p, m) == Has(net[p], m) /\ \E r \in Rules(p, m) :
     at' = [at EXCEPT ![p] = r[4]] /\ net' = [net EXCEPT ![p] = Take(@, m), ![1 - p] = Put(@, r[5])]
-Lose(p, m) == %s /\ Has(net[p], m) /\ net' = [net EXCEPT ![p] = Take(@, m)] /\ UNCHANGED at
+    /\ pending' = IF Duplicates THEN [pending EXCEPT ![p] = @ \ {m}, ![1 - p] = Put(@, r[5])] ELSE pending
+First(p, m) == m \in pending[p] /\ Deliver(p, m)
+Lose(p, m) == %s /\ Has(net[p], m) /\ net' = [net EXCEPT ![p] = Take(@, m)] /\ UNCHANGED <<at, pending>>
 Next == (\E p \in P : Input(p) \/ \E m \in M : Deliver(p, m) \/ Lose(p, m)) /\ vars' # vars
 Init == at = [p \in P |-> 0] /\ net = [p \in P |-> Put(Empty, "m")]
-Spec == Init /\ [][Next]_vars /\ \A p \in P : WF_vars(Input(p)) /\ \A m \in M : WF_vars(Deliver(p, m))
+    /\ pending = [p \in P |-> IF Duplicates THEN {"m"} ELSE M]
+Spec == Init /\ [][Next]_vars /\ \A p \in P : WF_vars(Input(p)) /\ \A m \in M : WF_vars(First(p, m))
 Eventually == <>(\E p \in P : at[p] = 2)
 LeadsTo == \A p \in P : (at[p] = 1) ~> (at[p] = 2)
 ====
@@ -151,13 +157,18 @@ def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
         for pid, process in enumerate(processes)
         for (state, cause), (after, sent) in process.rules.items()
     )
-    (tmp_path / "Model.tla").write_text(MODULE % (*INBOXES[system.network], rules, str(system.lossy).upper()))
+    has_duplicates = system.network is Network.LOSSY_DUPLICATING
+    constants = (str(has_duplicates).upper(), *INBOXES[system.network], rules, str(system.lossy).upper())
+    (tmp_path / "Model.tla").write_text(MODULE % constants)
     for option, claim in CLAIMS.items():
+        if has_duplicates and not option:
+            continue  # for TLC, a state is not a deadlock if a duplicate can change it
         (tmp_path / "Model.cfg").write_text(f"SPECIFICATION Spec {option}")
         command = ["java", "-XX:TieredStopAtLevel=1", "-cp", os.environ["TLA2TOOLS"], "tlc2.TLC", "Model.tla"]
         output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
         result = explore(system, [claim])
-        holds = rf"No error has been found.* {result.states} distinct states found, 0 states left"
+        states = r"\d+" if has_duplicates else result.states  # the result does not count pending messages
+        holds = rf"No error has been found.* {states} distinct states found, 0 states left"
         expected = {"holds": holds, "violated": "Deadlock reached|Temporal propert.* violated"}[
             result.properties[0].status
         ]
@@ -200,6 +211,70 @@ class Moves:
 )
 def test_small_systems(processes: list[Moves], claim: Any, shown: str, mode: Any) -> None:
     assert shown in describe(explore(System(processes), [claim], mode=mode))
+
+
+def test_the_report_says_that_one_process_is_enough_for_a_goal() -> None:
+    claims = [
+        eventually("One", "z".__eq__),
+        recoverable("Can", lambda a, b: a != b, "pair"),
+        eventually("All", lambda states, _: set(states) == {"z"}, "cluster"),
+    ]
+    system = System([Moves("az"), Moves()])
+    text = describe(explore(system, claims[:2]))
+    assert "✓ One (in some process)" in text
+    assert "✓ Can (in some pair)" in text
+    assert "✗ All: violated" in describe(explore(system, claims[2:]))
+
+
+WAKE_UP = Step("boss", (Send(1, "wake up"),))
+SLEEPER = {"starting": {"falls asleep": Step("asleep")}, "asleep": {"!wake up": Step("awake")}}
+WAKES = [eventually("Wakes", "awake".__eq__), leads_to("Wakes", "asleep".__eq__, "awake".__eq__),
+         no_deadlock(unless=lambda state: state in ("boss", "awake"))]  # fmt: skip
+
+
+@pytest.mark.parametrize("mode", ["exact", "reference"])
+@pytest.mark.parametrize("claim", WAKES)
+def test_progress_does_not_rely_on_a_duplicate(claim: Any, mode: Any) -> None:
+    def result_of(boss: dict[str, Any], sleeper: dict[str, Any]) -> Any:
+        return explore(System([Rules(WAKE_UP, {"boss": boss}), Rules("starting", sleeper)]), [claim], mode=mode)
+
+    early = result_of({}, SLEEPER).counterexample
+    assert [event.input for event in early.events] == [Deliver(0, "wake up"), "falls asleep"]
+    patient = SLEEPER | {"starting": {"falls asleep": Step("asleep"), "!wake up": DEFER}}
+    assert result_of({}, patient).verdict == "holds"
+    assert result_of({"repeats": WAKE_UP}, SLEEPER).verdict == "holds"
+    refusing = SLEEPER | {"starting": {"falls asleep": Step("asleep"), "!wake up": Step("starting", (Send(0, "no"),))}}
+    assert result_of({}, refusing).verdict == "violated"
+    assert result_of({"!no": WAKE_UP}, refusing).verdict == "holds"
+
+
+def test_a_duplicate_may_still_prevent_progress() -> None:
+    worker = Rules(
+        "starting", {"starting": {"!wake up": Step("up")}, "up": {"!wake up": Step("x"), "go": Step("awake")}}
+    )
+    for claim in (WAKES[0], WAKES[2]):
+        assert explore(System([Rules(WAKE_UP, {}), worker]), [claim]).verdict == "violated"
+
+
+def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None:
+    refuser = Rules("starting", {"starting": {"!wake up": Step("starting", (Send(0, "no"),))}})
+    boss = Rules(WAKE_UP, {"boss": {"repeats": WAKE_UP, "gives up": Step("awake")}})
+    assert explore(System([boss, refuser]), [WAKES[0]]).verdict == "holds"
+    stubborn = System([Rules(WAKE_UP, {"boss": {"repeats": WAKE_UP}}), refuser])
+    assert explore(stubborn, [no_deadlock()]).verdict == "violated"
+    assert explore(stubborn, [WAKES[0]]).verdict == "violated"
+
+
+@pytest.mark.parametrize("seed", range(cases(300)))
+def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: int) -> None:
+    random = Random(seed)
+    processes = [RandomProcess(random, pid) for pid in range(2)]
+    for claim in CLAIMS.values():
+        perfect = explore(System(processes, Network.UNORDERED, lossy=False), [claim], mode="reference")
+        default = explore(System(processes), [claim], mode="reference")
+        assert default.verdict == "violated" or perfect.verdict != "violated"
+        if (found := default.counterexample) and found.loop_start is not None:
+            assert found.states[found.loop_start] == found.states[-1]
 
 
 def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> None:

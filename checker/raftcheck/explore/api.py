@@ -134,7 +134,9 @@ def _check_start(search: Search) -> None:
 
 def _check_behaviours(search: Search) -> None:
     """Decide deadlock and liveness, after a search has found nothing else."""
-    kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if search.stuck else (Kind.LIVENESS,)
+    # The search does not count a state as stuck if a duplicate can change it.
+    may_deadlock = search.stuck or search.semantics.system.network is Network.LOSSY_DUPLICATING
+    kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if may_deadlock else (Kind.LIVENESS,)
     claims = [claim for claim in search.monitor.properties if claim.kind in kinds]
     if claims and search.visited_all and not (search.limit or search.counterexample):
         search.watch.round += 1

@@ -1,6 +1,7 @@
 """Evaluates properties, each predicate once per distinct argument."""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from itertools import permutations
 from typing import Any
 
@@ -125,7 +126,10 @@ class Monitor:
         return [e for e in missing if e not in found] if found else missing
 
     def results(self, violated: str | None, complete: bool) -> tuple[PropertyResult, ...]:
-        results = tuple(self._result(checked, violated, complete) for checked in self.properties)
+        results = tuple(
+            replace(self._result(checked, violated, complete), goal_scope=checked.goal_scope)
+            for checked in self.properties
+        )
         if violated == RAISED:
             return (*results, PropertyResult(RAISED, Kind.ALWAYS, "violated"))
         return results

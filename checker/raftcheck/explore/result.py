@@ -69,7 +69,7 @@ class PropertyResult:
     """Result for one property.
 
     status: "holds" (for all explored states, or with a witness for `sometimes`), "violated", "missing" (no witness),
-    "unknown" (a limit was reached first).
+    "unknown" (a limit was reached first). `goal_scope` is "some process" or "some pair" if one is enough for a goal.
     """
 
     name: str
@@ -77,6 +77,7 @@ class PropertyResult:
     status: Literal["holds", "violated", "missing", "unknown"]
     source: str = ""
     witness_depth: int | None = None
+    goal_scope: str | None = None
 
 
 @dataclass(frozen=True, order=True)

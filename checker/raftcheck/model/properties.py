@@ -76,6 +76,12 @@ class Property:
         if self.over != "step" and self.symmetric:
             raise ValueError(f'property {self.name!r}: only predicates over="step" can be declared symmetric')
 
+    @property
+    def goal_scope(self) -> str | None:
+        """Who must reach the goal, if one process or pair is enough; users may expect all."""
+        is_goal = self.kind is Kind.RECOVERABLE or (self.kind is Kind.LIVENESS and self.trigger is None)
+        return f"some {self.over}" if is_goal and self.over != "cluster" else None
+
     def predicate(self, *arguments: Any) -> bool:
         """Return the result for states (and ghost) or a step; views are applied first."""
         if self.view is None and self.ghost_view is None:
@@ -189,7 +195,8 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
     """Claim that in every reachable state, some event changes the state.
 
     A state in which `unless` is true of all processes (pairs, the cluster) is a proper end. A LOSSY_DUPLICATING network
-    can always still deliver a message; `recoverable` finds the states that are stuck after a loss.
+    can still deliver each message once for each time it was sent: a state that needs a duplicate is a deadlock.
+    `recoverable` finds the states that are stuck after a loss.
     """
     return Property(name, Kind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
 
@@ -197,12 +204,15 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
     """Claim that every weakly fair behaviour reaches the goal, in some process or pair (TLA+: <>goal).
 
-    Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
-    deliverable is delivered in the end. So a LOSSY_DUPLICATING network only delays messages here; other lossy networks
-    may lose all. An input or Deliver for which `unfair(input)` is true need never happen: use this for crashes.
+    For a goal of all processes, use over="cluster".
 
-    As in TLA+, only steps that change the state or the network count. So a process cannot avoid its other inputs by
-    repeating a message on a LOSSY_DUPLICATING network: declare those inputs unfair.
+    Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
+    deliverable is delivered in the end. So a LOSSY_DUPLICATING network loses no message here; other lossy networks may
+    lose all. A duplicate may come, but need not. An input or Deliver for which `unfair(input)` is true need never
+    happen: use this for crashes.
+
+    On a LOSSY_DUPLICATING network, an input that only sends messages again happens in the end if it stays possible. A
+    process cannot avoid its other inputs that way: declare those inputs unfair.
     """
     return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
 

@@ -55,7 +55,8 @@ def result_document(
 def property_document(checked: PropertyResult | SimulatedProperty) -> dict[str, Any]:
     fields = {"name": checked.name, "kind": checked.kind.value, "status": checked.status, "source": checked.source}
     if isinstance(checked, PropertyResult):
-        return {**fields, "witness_depth": checked.witness_depth}
+        scope = {"goal_scope": checked.goal_scope} if checked.goal_scope else {}
+        return {**fields, "witness_depth": checked.witness_depth, **scope}
     return {**fields, "walks": checked.walks if checked.kind is Kind.SOMETIMES else None}
 
 

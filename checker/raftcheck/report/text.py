@@ -3,7 +3,7 @@
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any
 
-from raftcheck.explore import Counterexample, Result, Simulation, Unused, VerificationError
+from raftcheck.explore import Counterexample, PropertyResult, Result, Simulation, Unused, VerificationError
 from raftcheck.model import Deliver, Kind
 from raftcheck.report.labels import Labels, PlainLabels, differences, event_text
 
@@ -68,7 +68,12 @@ def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
     yield f"  took      {result.seconds:.1f} s, peak memory {result.peak_memory / 2**20:.0f} MiB"
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     titles = {kind: kind.value for kind in Kind} | {Kind.RECOVERABLE: recoverable, Kind.LIVENESS: LIVENESS}
-    yield from _property_lines(result.properties, titles, lambda p: "" if p.status == "holds" else f": {p.status}")
+    yield from _property_lines(result.properties, titles, _status_text)
+
+
+def _status_text(checked: PropertyResult) -> str:
+    scope = f" (in {checked.goal_scope})" if checked.goal_scope else ""
+    return scope if checked.status == "holds" else f"{scope}: {checked.status}"
 
 
 def _unused_lines(unused: Sequence[Unused]) -> Iterator[str]:
