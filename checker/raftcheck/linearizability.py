@@ -6,12 +6,12 @@ judges them with a sequential model of the oracle, such as `Register`.
 
 import dataclasses
 from collections.abc import Hashable, Sequence
-from functools import cache
 from typing import Any, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import replace
 
+from raftcheck.explore.equality import is_identical, require_identical
 from raftcheck.model import (
     FORBID,
     Deliver,
@@ -26,11 +26,14 @@ from raftcheck.model import (
     sometimes,
 )
 from raftcheck.model.system import noticing
-from raftcheck.oracle.history import UNKNOWN, KeyValue, Model, Operation, Register
+from raftcheck.oracle.history import UNKNOWN, ClientCall, KeyValue, Model, Operation, Register
+from raftcheck.oracle.history.models import LINEARIZABLE
+from raftcheck.oracle.history.search import parts_of
+from raftcheck.oracle.history.values import distinct, to_hashable
 
 __all__ = [
     "Client", "Invoke", "KeyValue", "RecordCalls", "Register", "Request", "Response", "Return", "answered",
-    "linearizable",
+    "linearizable", "to_hashable",
 ]  # fmt: skip
 
 
@@ -177,34 +180,97 @@ def calls_in(ghost: Any) -> tuple[RecordedCall, ...]:
 
 
 def has_linearization(model: Model, calls: Sequence[RecordedCall]) -> bool:
-    """Return whether the model allows some order that respects real time. Open operations may be left out."""
+    """Return whether the model allows some order that respects real time. Open operations may be left out.
 
-    @cache
-    def continues(state: Value, rest: frozenset[RecordedCall]) -> bool:
-        due = {call.id for call in rest if call.result is not UNKNOWN}
-        first = ((call, model.step(state, call.operation, call.result)) for call in rest if not call.after & due)
-        return not due or any(after is not None and continues(after, rest - {call}) for call, after in first)
-
+    Raises ModelError for an operation that the model does not support.
+    """
     for call in calls:
-        if model.functions and call.operation.function not in model.functions:
-            known = ", ".join(sorted(model.functions))
-            raise ModelError(f"the {model.name} model has no function {call.operation.function!r}: expected {known}")
-        if (
-            isinstance(model, Register | KeyValue)
-            and call.operation.function in ("read", "get", "delete")
-            and call.operation.value is not None
-        ):
-            raise ModelError(f"{call.operation}: this function has no value; for a key, give None and then the key")
+        require_supported(model, call)
+    require_distinct(calls)
+    timed = with_times(calls)
+    groups = [timed] if model.together else [part.calls for part in parts_of(model, timed)]
+    return all(has_order(model, group) and not has_anomaly(model, group) for group in groups)
+
+
+def require_supported(model: Model, call: RecordedCall) -> None:
+    if model.functions and call.operation.function not in model.functions:
+        known = ", ".join(sorted(model.functions))
+        raise ModelError(f"the {model.name} model has no function {call.operation.function!r}: expected {known}")
+    if (
+        isinstance(model, Register | KeyValue)
+        and call.operation.function in ("read", "get", "delete")
+        and call.operation.value is not None
+    ):
+        raise ModelError(f"{call.operation}: this function has no value; for a key, give None and then the key")
+    try:
         model.check(call.operation, call.result)
-    by_key = not model.together and all([*(model.keys(c.operation) or ())] == [c.operation.key] for c in calls)
-    groups = {frozenset(c for c in calls if not by_key or c.operation.key == call.operation.key) for call in calls}
-    return all(continues(model.initial(), group) for group in groups)
+    except ValueError as error:
+        raise ModelError(f"invalid operation for the {model.name} model, {call!r}: {error}") from error
+
+
+def require_distinct(calls: Sequence[RecordedCall]) -> None:
+    """Raise ModelError for values that the models of histories take for one, although they differ."""
+    first: dict[Hashable, Value] = {}
+    values = [value for call in calls for value in (call.operation.key, call.operation.value, call.result)]
+    for value in values:  # it grows during the loop
+        require_identical("values", first.setdefault(distinct(value), value), value)
+        if isinstance(value, tuple | frozenset):
+            values.extend(value)
+
+
+def with_times(calls: Sequence[RecordedCall]) -> list[ClientCall]:
+    """Return the operations as in a history, in the order of their invocations. Each completes as late as it can."""
+    invoked: dict[tuple[int, int], int] = {}
+    completed: dict[tuple[int, int], int] = {}
+    ordered = sorted(calls, key=lambda call: len(call.after))
+    for call in ordered:
+        for earlier in sorted(call.after - completed.keys()):
+            completed[earlier] = len(invoked) + len(completed)
+        invoked[call.id] = len(invoked) + len(completed)
+    for call in ordered:
+        if call.result is not UNKNOWN:
+            completed.setdefault(call.id, len(invoked) + len(completed))
+    return [
+        ClientCall(number, call.id[0], call.operation, call.result, invoked[call.id], completed.get(call.id), line=0)
+        for number, call in enumerate(ordered)
+    ]
+
+
+def has_order(model: Model, calls: Sequence[ClientCall]) -> bool:
+    failed: dict[tuple[Value, frozenset[int]], Value] = {}
+
+    def continues(state: Value, rest: Sequence[ClientCall]) -> bool:
+        completions = [call.completed for call in rest if call.completed is not None]
+        if not completions:
+            return True
+        key = (state, frozenset(call.number for call in rest))
+        if key in failed and is_identical(failed[key], state):  # a register that holds 1 equals one that holds True
+            return False
+        for call in rest:
+            after = model.step(state, call.operation, call.result) if call.invoked < min(completions) else None
+            if after is not None and continues(after, [other for other in rest if other is not call]):
+                return True
+        failed[key] = state
+        return False
+
+    return continues(model.initial(), calls)
+
+
+def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
+    """Return whether a rule is broken that `step` leaves to `anomalies`, such as that no balance is negative."""
+    return model.needs_search and any(model.anomalies(calls, LINEARIZABLE, lambda _: None))
 
 
 def linearizable(model: Model, name: str = "Linearizable") -> Property:
-    """Claim that the recorded operations are linearizable for a sequential model, such as `Register()`."""
+    """Claim that the recorded operations are linearizable for a sequential model, such as `Register()`.
+
+    For transactions, this is strict serializability. Raises ModelError for a model without `initial` or `step`.
+    """
     if not isinstance(model, Model):
         raise ModelError(f"invalid model {model!r}: expected an object such as Register() or KeyValue()")
+    for method in ("initial", "step"):
+        if getattr(type(model), method) is getattr(Model, method):
+            raise ModelError(f"invalid model {type(model).__name__} ({model.name}): expected a method {method}")
 
     def explain(_: Any, calls: tuple[RecordedCall, ...]) -> str:
         listed = "; ".join(map(repr, sorted(calls, key=lambda call: len(call.after))))

@@ -36,7 +36,7 @@ class KnownValues:
     def add(self, value: V) -> V:
         """Return the first value that is equal to this one. Raises ModelError if the two are not identical."""
         first: V = self._first.setdefault(value, value)
-        self.require_identical(first, value)
+        require_identical(self._noun, first, value)
         return first
 
     def add_after(self, before: V, after: V) -> V:
@@ -44,19 +44,20 @@ class KnownValues:
         if after is before:
             return before
         if after == before:
-            self.require_identical(before, after)
+            require_identical(self._noun, before, after)
         return self.add(after)
-
-    def require_identical(self, one: Value, other: Value) -> None:
-        if not is_identical(one, other):
-            raise ModelError(
-                f"the {self._noun} {one!r} and {other!r} are equal, but of different types or contents, so the checker "
-                "cannot tell them apart. Hint: use frozen dataclasses that compare all fields; NamedTuple, IntEnum, "
-                "bool and float are equal to other tuples and numbers"
-            )
 
     def clear(self) -> None:
         self._first.clear()
+
+
+def require_identical(noun: str, one: Value, other: Value) -> None:
+    if not is_identical(one, other):
+        raise ModelError(
+            f"the {noun} {one!r} and {other!r} are equal, but of different types or contents, so the checker cannot "
+            "tell them apart. Hint: use frozen dataclasses that compare all fields; NamedTuple, IntEnum, bool and "
+            "float are equal to other tuples and numbers"
+        )
 
 
 def is_identical(one: Any, other: Any) -> bool:

@@ -172,6 +172,16 @@ class ListAppend(ReadWriteRegister):
     likely_staleness = ()
     with_initial_value = Model.with_initial_value
 
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        lists = dict(state)
+        for is_read, key, value in actions(operation, result):
+            items = lists.get(distinct(key), ())
+            if not is_read:
+                lists[distinct(key)] = (*items, value)
+            elif not same(value or (), items):
+                return None
+        return frozenset(lists.items())
+
     def check(self, operation: Operation, result: Any) -> None:
         super().check(operation, result)
         for is_read, _, value in actions(operation, result):

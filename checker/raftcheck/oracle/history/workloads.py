@@ -262,6 +262,12 @@ class GrowingSet(Workload):
     functions = frozenset({"add", "read"})
     needs_search = False
 
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        if operation.function == "add":
+            return (*state, operation.value)
+        is_right = result is UNKNOWN or Multiset(map(distinct, result)) == Multiset(set(map(distinct, state)))
+        return tuple(state) if is_right else None
+
     def check(self, operation: Operation, result: Any) -> None:
         if operation.function == "read":
             require(isinstance(result, tuple | frozenset), "a set or a list", result)
