@@ -11,7 +11,6 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
-from raftcheck.explore.equality import is_identical, require_identical
 from raftcheck.model import (
     FORBID,
     Deliver,
@@ -25,6 +24,7 @@ from raftcheck.model import (
     always,
     sometimes,
 )
+from raftcheck.model.equality import is_identical, require_identical
 from raftcheck.model.system import noticing
 from raftcheck.oracle.history import UNKNOWN, ClientCall, KeyValue, Model, Operation, Register
 from raftcheck.oracle.history.models import LINEARIZABLE

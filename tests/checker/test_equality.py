@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from raftcheck import FORBID, Deliver, ModelError, NoticingScenario, Send, Step, System, always, always_step, explore
 from raftcheck.explore import covering
-from raftcheck.explore.equality import is_identical
+from raftcheck.model.equality import is_identical
 from tests.systems.small import Observer, Rules, every_engine, is_violated, run
 
 

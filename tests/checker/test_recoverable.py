@@ -91,5 +91,7 @@ def test_all_engines_agree_with_a_forward_search_from_every_state(system: System
         return
     goal: Property = recoverable("can be there", lambda state: state.at == at)
     expected = "holds" if can_always(system, states, lambda state: state.at == at) else "violated"
+    if expected == "holds" and len(states) == 1:
+        expected = "vacuous"
     assert explore(system, [goal], mode="reference").verdict == expected
     assert explore(system, [goal], mode="exact", symmetry=symmetry).verdict == expected

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import numpy as np
 
-from raftcheck.explore.api import verdict_of
+from raftcheck.explore.api import NO_TRANSITION, verdict_of
 from raftcheck.explore.limits import Limits, Watch
 from raftcheck.explore.result import PropertyResult, Result
 from raftcheck.tasks import Tasks, WorkerLostError
@@ -217,9 +217,14 @@ def combined(cells: Sequence[Result | None], stop: str, seconds: float, noun: st
     by_name = {checked.name: checked for result in (*results, first) for checked in result.properties}
     properties = tuple(combined_property(checked, results, complete) for checked in by_name.values())
     limits = [stop] * (stop == "interrupted") + [result.limit for result in results if result.limit] + [stop]
+    verdict = verdict_of(found, complete, properties)
+    warning = None if complete or found else f"{sum(r.complete for r in results)} of {len(cells)} {noun} are complete"
+    if complete and all(result.warning == NO_TRANSITION for result in results):
+        verdict = "vacuous"
+        warning = NO_TRANSITION
     return replace(
         first,
-        verdict=verdict_of(found, complete, properties),
+        verdict=verdict,
         mode=" and ".join(sorted({result.mode for result in results})),
         complete=complete,
         limit=None if complete or found else limits[0],
@@ -232,9 +237,7 @@ def combined(cells: Sequence[Result | None], stop: str, seconds: float, noun: st
         seconds=seconds,
         peak_memory=max(result.peak_memory for result in results),
         properties=properties,
-        warning=None
-        if complete or found
-        else f"{sum(r.complete for r in results)} of {len(cells)} {noun} are complete",
+        warning=warning,
         cells=len(cells),
         all_states=None,
         stuck=None,

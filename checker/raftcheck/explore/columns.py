@@ -7,9 +7,9 @@ from typing import Any, Generic, TypeVar
 
 import numpy as np
 
-from raftcheck.explore.equality import is_identical
 from raftcheck.explore.kernels.rows import EMPTY, get, move_entries, put
 from raftcheck.explore.kernels.tables import CLOSE, Questions
+from raftcheck.model.equality import is_identical
 
 Array = np.ndarray[Any, np.dtype[Any]]
 T = TypeVar("T")

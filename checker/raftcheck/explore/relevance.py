@@ -11,7 +11,6 @@ import numpy as np
 
 from raftcheck.explore.columns import Array, Column, ExactInterner, Interner, by_kind, questions, with_room
 from raftcheck.explore.determinism import MIN_CALLS, Repetition
-from raftcheck.explore.equality import is_identical
 from raftcheck.explore.kernels import relevance as kernels
 from raftcheck.explore.kernels.covering import Closures
 from raftcheck.explore.kernels.rows import WORD
@@ -21,6 +20,7 @@ from raftcheck.explore.semantics import Semantics, execute_step, without_traceba
 from raftcheck.explore.symmetry import Symmetry, inverse
 from raftcheck.explore.tables import FORBIDDEN, Tables
 from raftcheck.model import Deliver, Envelope, ModelError, NoticingScenario, Step, System, Value
+from raftcheck.model.equality import is_identical
 
 
 class Effects:

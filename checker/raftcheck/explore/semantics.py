@@ -6,7 +6,6 @@ from functools import cached_property
 from itertools import product
 from typing import Any, NamedTuple
 
-from raftcheck.explore.equality import KnownValues
 from raftcheck.explore.networks import NETWORKS, Contents, after_drop, after_send, deliverable
 from raftcheck.explore.result import Event, GlobalState
 from raftcheck.model import (
@@ -23,6 +22,7 @@ from raftcheck.model import (
     System,
     Value,
 )
+from raftcheck.model.equality import KnownValues
 from raftcheck.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
 
 

@@ -11,8 +11,8 @@ from copy import copy
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
-from raftcheck.explore.equality import attributes_of, is_identical, is_standard
 from raftcheck.model import System
+from raftcheck.model.equality import attributes_of, is_identical, is_standard
 
 MAX_DEPTH = 4
 """Objects and containers are followed this far from a process, or from a variable."""

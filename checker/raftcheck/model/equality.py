@@ -19,7 +19,8 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import astuple
 
-from raftcheck.model import ModelError, Value
+from raftcheck.model.process import Value
+from raftcheck.model.system import ModelError
 
 V = TypeVar("V", bound=Value)
 
