@@ -88,7 +88,7 @@ def explore(
             search.watch.continue_from(watch)
             gc.collect()  # the tables of the first search
             _run(search)
-    result = _result(search, mode, bounds or {})
+        result = _result(search, mode, bounds or {})
     if trace_arcs and result.complete:
         result = replace(result, arcs=trace_arcs(_judged_steps(search)))
     if fingerprints and result.complete and hasattr(search, "combinations"):

@@ -41,7 +41,7 @@ class KnownValues:
         return first
 
     def add_after(self, before: V, after: V) -> V:
-        """Add the result of a step. The engines also compare it with the value before, whatever their hashes are."""
+        """Add the result of a step. The engines also compare it with the value before, even if their hashes differ."""
         if after is before:
             return before
         if after == before:
