@@ -36,8 +36,10 @@ def report(
     more_fields: dict[str, Any] | None = None,
 ) -> None:
     """Save the counterexample, write the JSON document, and print the result. Without bounds, it is the suite's."""
-    if isinstance(result, Result) and any(p.name == DIFFERS and p.status == "missing" for p in result.properties):
-        result = replace(result, warning="no explored step differs from Raft's: the changed rules were not checked")
+    if isinstance(result, Result):
+        result = replace(result, unused=None)  # the coverage of the source says more
+        if any(each.name == DIFFERS and each.status == "missing" for each in result.properties):
+            result = replace(result, warning="no explored step differs from Raft's: the changed rules were not checked")
     found = result.counterexample
     document, saved = recorded_and_saved(found, bounds, mutant, save) if found and bounds else (None, None)
     fields = {**result_document(result, LABELS, document), "mutant": mutant, **(more_fields or {})}

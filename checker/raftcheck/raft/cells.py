@@ -88,7 +88,8 @@ class RaftCheck:
         return "; ".join(f"{kind} in terms {', '.join(str(t) for _, t in terms)}" for kind, terms in kinds) or "all"
 
     def system(self, cell: Cell) -> System:
-        whole = raft_system(self.bounds, variant_named(self.variant))
+        # Unlike Raft, own rules may be asymmetric in a way that only the audit reveals.
+        whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=self.variant is not None)
         return replace(whole, scenario=CellObserver(self.bounds, cell)) if cell else whole
 
     def explore(self, cell: Cell, **options: Any) -> Result:

@@ -63,7 +63,8 @@ SUITE = (
     ),
     # Only from four servers on, a candidate can have another's vote and still lose.
     Exploration("four servers", Bounds(servers=4, entries=0, candidates={2: 0}), ("An entry is committed everywhere",)),
-    Exploration("five servers", Bounds(servers=5, terms=1, entries=0, candidates=S0_LEADS)),
+    Exploration("five servers", Bounds(servers=5, terms=1, entries=0, candidates=S0_LEADS), also=(PROGRESS,)),
+    Exploration("availability", Bounds(servers=4, terms=1, entries=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
     Exploration("torn writes", Bounds(terms=1, entries=0, crashes=1, torn_steps=True)),
     Exploration("progress", Bounds(entries=0, candidates={2: 1}), also=(PROGRESS,)),
     Exploration(
