@@ -74,6 +74,7 @@ nav:
       - Python API: python.md
       - Histories: histories.md
       - Traces: traces.md
+      - Conditions: conditions.md
       - Compatibility with etcd: compatibility.md
       - The specification of Raft: specification.md
       - Performance: performance.md

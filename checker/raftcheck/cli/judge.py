@@ -25,7 +25,7 @@ from raftcheck.oracle.lockstep.api import judge_lockstep, replay_lockstep
 from raftcheck.oracle.lockstep.schedules import read_schedule
 from raftcheck.oracle.trace.api import FORMATS as TRACE_FORMATS
 from raftcheck.oracle.trace.api import judge_trace
-from raftcheck.oracle.trace.judge import RULES
+from raftcheck.oracle.trace.conditions import allowed_conditions
 from raftcheck.oracle.trace.network import NETWORKS
 from raftcheck.pages.page import html
 from raftcheck.pages.recordings import schedule_page
@@ -53,7 +53,13 @@ CheckAdapterOption = Annotated[
     bool, typer.Option("--check-adapter", help="Only look for the usual mistakes of an adapter, with three servers.")
 ]
 AllowOption = Annotated[
-    list[str] | None, o.option("Accept differences from this rule, such as Timeout (repeatable).", "RULE", "--allow")
+    list[str] | None,
+    o.option(
+        "Accept differences from one condition, by its name in the report (repeatable). The name of an action, such "
+        "as Timeout, stands for its harmless conditions.",
+        "CONDITION",
+        "--allow",
+    ),
 ]
 StrictOption = Annotated[bool, typer.Option("--strict", help="Reject the first difference that --allow does not name.")]
 
@@ -73,6 +79,7 @@ def trace(
     Every event should be an action of the specification. State that the trace does not contain is inferred. A broken
     promise of Raft, such as two leaders in a term, is a rejection. The report names the event, the promise, and the
     known state of the server before it. Other steps that the specification does not know are listed as differences.
+    If the proof needs the condition from which a step differs, the first line says "unsafe".
 
     In the format etcd, the first difference is rejected.
 
@@ -85,10 +92,11 @@ def trace(
       raftproof judge trace huge.ndjson.gz --format etcd
     """
     require_writable(json)
+    allowed = allowed_conditions(allow or ())
     form = o.one_of("--format", format, TRACE_FORMATS)
     named = o.one_of("--network", network, NETWORKS) if network else None
     with counter_on_stderr("judge trace", "events") as progress:
-        judgement = judge_trace(file, form, named, progress, allow=allowed_rules(allow), strict=strict)
+        judgement = judge_trace(file, form, named, progress, allow=allowed, strict=strict)
     return report(judgement, json)
 
 
@@ -137,20 +145,19 @@ def lockstep(
     """
     peer = peer_command(peer, rules)
     require_writable(json, save)
+    allowed = allowed_conditions(allow or ())
     if check and (replay or save):
         raise ModelError("--check-adapter cannot be combined with --replay or --save")
     if replay is not None:
-        judgement = replay_lockstep(
-            peer, replay, answer_seconds=answer_seconds, allow=allowed_rules(allow), strict=strict
-        )
+        judgement = replay_lockstep(peer, replay, answer_seconds=answer_seconds, allow=allowed, strict=strict)
         return report(judgement, json)
     named = o.one_of("--network", network, NETWORKS) if network else None
     if check:
         with closing(Adapter(peer, answer_seconds)) as adapter:
-            return report(check_adapter(adapter, named, allowed_rules(allow)), json)
+            return report(check_adapter(adapter, named, allowed), json)
     judge = partial(
         judge_lockstep, peer, servers, steps, runs=runs, network=named, max_seconds=max_seconds,
-        answer_seconds=answer_seconds, allow=allowed_rules(allow), strict=strict, spares=spares,
+        answer_seconds=answer_seconds, allow=allowed, strict=strict, spares=spares,
     )  # fmt: skip
     judgement = judge_seeds(judge, o.seed_of(seed), seeds, ray, rules, save)
     if save and save.is_file() and "saved" in judgement.details:
@@ -171,7 +178,7 @@ def judge_seeds(
         for judgement, schedule in tasks.map(partial(with_schedule, judge), range(first, first + count)):
             typer.echo(str(judgement).partition("\n")[0], err=True)
             answers[judgement.answer] += 1
-            if worst is None or WORST_FIRST.index(judgement.answer) < WORST_FIRST.index(worst.answer):
+            if worst is None or rank(judgement) < rank(worst):
                 worst, saved = judgement, schedule
             if judgement.rejection:
                 break
@@ -182,6 +189,11 @@ def judge_seeds(
         write_file(save, saved)
         details["saved"] = f"{save}; repeat it with --replay"
     return replace(worst, details=details)
+
+
+def rank(judgement: Judgement) -> tuple[int, bool]:
+    """Return a key that sorts the worst judgement first: by its answer, then unsafe before harmless."""
+    return WORST_FIRST.index(judgement.answer), not judgement.unsafe
 
 
 def with_schedule(judge: Callable[..., Judgement], seed: int) -> tuple[Judgement, str]:
@@ -196,7 +208,3 @@ def peer_command(peer: str | None, rules: str | None) -> str:
         raise ModelError("expected either --peer COMMAND or --rules MODULE:CLASS")
     reference = [sys.executable, "-m", "raftcheck.oracle.lockstep.reference_peer"]
     return shlex.join([*reference, *variant_options(variant_name(None, rules))]) if peer is None else peer
-
-
-def allowed_rules(names: list[str] | None) -> tuple[str, ...]:
-    return tuple(o.one_of("--allow", name, RULES) for name in names or ())

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from raftcheck.explain.log import Log, LogEntry
 from raftcheck.explain.server import Server
-from raftcheck.explain.steps import TraceConfiguration, TraceState
+from raftcheck.explain.steps import TraceConfiguration
 from raftspec import raft
 from raftspec.concrete import Change, Concrete, Universe
 from raftspec.logic import Kind, Sort
@@ -58,6 +58,14 @@ class Refused(Exception):  # noqa: N818 - a result of the judgement, not an erro
     def __init__(self, action: str, reason: str, guard: str = "") -> None:
         super().__init__(f"{action} is refused: {reason}")
         self.action, self.reason, self.guard = action, reason, guard or reason
+
+
+Differ = Callable[[Refused], None]
+"""Receives each false condition. If it returns, the action is taken all the same."""
+
+
+def refuse(refusal: Refused) -> None:
+    raise refusal
 
 
 class PartialDomain(Sequence[Any]):
@@ -132,7 +140,14 @@ class Actions:
             self.servers.append(server)
 
     def take(
-        self, name: str, n: str, server: Server, received: Fact | None, append: Append | None, arguments: dict[str, Any]
+        self,
+        name: str,
+        n: str,
+        server: Server,
+        received: Fact | None,
+        append: Append | None,
+        arguments: dict[str, Any],
+        differ: Differ = refuse,
     ) -> tuple[Server, list[Fact]]:
         action = ACTIONS[name]
         is_sending = name == raft.APPEND_ENTRIES.name
@@ -140,12 +155,13 @@ class Actions:
         self._append = NO_APPEND if is_sending else append or NO_APPEND
         self._indexes.at_hand = self._at_hand(name, server, arguments)
         bindings = {"n": n, **({"m": append} if append else {}), **arguments}
-        refused = self._concrete.refusal(action, self._state, bindings)
-        if refused is not None:
-            raise Refused(name, f'the condition "{refused}" is false')
+        if self._concrete.refusal(action, self._state, bindings) is not None:
+            for guard, formula in action.guard.items():
+                if not self._concrete.value(formula, self._state, **bindings):
+                    differ(Refused(name, f'the condition "{guard}" is false', guard))
         changes = list(self._concrete.changes(action, self._state, bindings))
         if is_sending:
-            self._require_contents(changes)
+            self._require_contents(changes, differ)
         after, facts = changed(server, changes, self.reached)
         return (after if after.log is server.log else self.configured(after)), facts
 
@@ -156,15 +172,15 @@ class Actions:
         members = server.configuration_at(server.log.last_change(server.log.last))
         return replace(server, configuration=members or server.configuration)
 
-    def _require_contents(self, changes: Iterable[Change]) -> None:
-        """Raise Refused unless a sent message has the contents that the action gives it."""
+    def _require_contents(self, changes: Iterable[Change], differ: Differ) -> None:
+        """Check that a sent message has the contents that the action gives it."""
         for function, at, value in changes:
             contained = value if function.name == "append_sent" else self._state[function.name].get(at, None)
             if contained != value:
                 where = f" at {at[1]}" if len(at) > 1 else ""
                 field = function.name.removeprefix("append_").replace("_", " ") + where
                 reason = f"its {field} is {contained}, but the leader's is {value}"
-                raise Refused(raft.APPEND_ENTRIES.name, reason, function.name)
+                differ(Refused(raft.APPEND_ENTRIES.name, reason, function.name))
 
     def placed(self, server: Server, index: int) -> PlacedEntry:
         changed_at = server.log.last_change(index)
@@ -255,6 +271,7 @@ def combined_fields(server: Server, sets: Mapping[str, Mapping[Any, Any]]) -> di
     fields: dict[str, Any] = {}
     if "voted" in sets:
         fields["voted_for"] = sets["voted_for"][()] if sets["voted"][()] else None
+        fields["is_vote_kept"] = False
     if "votes_granted" in sets:
         new = sets["votes_granted"]
         kept = {p for p in server.votes_granted if (p,) not in new}
@@ -301,11 +318,13 @@ RULE_OF: dict[str, str] = {
 class ActionSequence:
     """The actions of server n during one step, and the facts that they send.
 
-    `led` is its last state as a leader if it has stepped down. Methods raise Refused if an action is not possible.
+    `led` is its last state as a leader if it has stepped down. Methods pass each false condition to `differ`, which
+    by default raises it.
     """
 
-    def __init__(self, actions: Actions, n: str, server: Server) -> None:
+    def __init__(self, actions: Actions, n: str, server: Server, differ: Differ = refuse) -> None:
         self.n, self.now = n, server
+        self.differ = differ
         self.led: Server | None = None
         self.sent_facts: set[Fact] = set()
         self.taken: list[str] = []
@@ -313,7 +332,7 @@ class ActionSequence:
 
     def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
         before = self.now
-        self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments)
+        self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments, self.differ)
         if before.leader and not self.now.leader and name != raft.RESTART.name:
             self.led = before
         self.sent_facts.update(sent_facts)
@@ -324,35 +343,15 @@ class ActionSequence:
 
     def while_leading(self) -> "ActionSequence":
         """Return a sequence that begins before the server stepped down, this one if it did not."""
-        return self if self.led is None else ActionSequence(self._actions, self.n, self.led)
+        return self if self.led is None else ActionSequence(self._actions, self.n, self.led, self.differ)
 
-    def observe(self, state: TraceState, log: Log, matching: int) -> None:
-        """Take over a reported state that no action explains. The log matches the leader's up to `matching`."""
-        now, is_leader = self.now, state.role == "leader"
-        is_same_term = state.term == now.current_term
-        own_vote = frozenset([self.n] if state.vote == self.n else [])
-        changes = [change for change in log.changes if change[0] <= state.commit]
-        configurations = (now.configurations[0], *changes)
-        while len(configurations) > 1 and state.configuration not in (None, configurations[-1][1]):
-            configurations = configurations[:-1]
-        applied, members = configurations[-1]
-        self._actions.reached.add(state.term)
-        self.now = self._actions.configured(
-            Server(
-                current_term=state.term,
-                voted_for=state.vote,
-                log=log,
-                candidate=state.role == "candidate",
-                leader=is_leader,
-                commit_index=state.commit,
-                votes_granted=(now.votes_granted | own_vote) if is_same_term else own_vote,
-                match_index=now.match_index if is_leader and now.leader and is_same_term else ((self.n, log.last),),
-                applied=applied,
-                configuration=state.configuration or members,
-                configurations=configurations,
-                acknowledged=max(now.acknowledged, (state.term, matching)),
-            )
-        )
+    def allows(self, action: Callable[["ActionSequence"], None]) -> bool:
+        """Return whether an action is possible now, without taking it."""
+        try:
+            action(ActionSequence(self._actions, self.n, self.now))
+        except Refused:
+            return False
+        return True
 
     def mismatch(self, name: str, known: Any, reported: Any) -> Refused:
         """Return the refusal of a reported value: of the last action that has changed it, or should have."""
@@ -362,13 +361,16 @@ class ActionSequence:
         return Refused(action, f"{by} the {name} is {known}, but {reported} is reported", name)
 
     def require_sent(self, action: str, fact: Fact) -> None:
-        """Raise Refused unless an action of this step sends this message."""
+        """Check that an action of this step sends this message."""
         if fact not in self.sent_facts:
             allowed = ", ".join(f"{name}{at}" for name, at in self.sent_facts if name == fact[0])
             reason = f"it sends {fact[0]}{fact[1]}, but its actions allow {allowed or 'none'}"
-            raise Refused(action, reason, fact[0])
+            self.differ(Refused(action, reason, f"sent {fact[0]}"))
 
     # Elections
+
+    def time_out(self) -> None:
+        self.take("Timeout")
 
     def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
         """Vote for a candidate whose log ends at `index`."""
@@ -398,6 +400,10 @@ class ActionSequence:
     def handle(self, append: Append) -> None:
         """Append the missing entries and update the commit index."""
         self.take("HandleAppendEntries", append=append, k=self.now.log.first_difference(append.entries))
+
+    def refuse_entries(self, append: Append, last: int) -> None:
+        """Refuse entries, and keep the log up to `last`."""
+        self.take("RefuseAppendEntries", append=append, i=last)
 
     def count_acknowledgement(self, follower: str, term: int, index: int) -> None:
         """Count an acknowledgement if it has new information. More knowledge only permits more."""
@@ -452,7 +458,7 @@ class ActionSequence:
         log, match = self.now.log, dict(self.now.match_index).get(to, 0)
         if commit > match:
             reason = f"a heartbeat says that {commit} entries are committed, but {to} is known to have {match}"
-            raise Refused("AppendEntries", reason, "heartbeat")
+            self.differ(Refused("AppendEntries", reason, "heartbeat"))
         return self.send(Append(term, self.n, log.term_at(commit), log.part(commit, commit), commit))
 
     def send_snapshot(self, term: int, index: int) -> Append:

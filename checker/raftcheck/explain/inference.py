@@ -2,10 +2,14 @@
 
 The inferred actions are then evaluated. A wrong guess can cause a false rejection but never hide an error, because the
 state at the end must be the reported one, and an action must allow every sent message.
+
+A trace does not show up to where a server has applied its log, and the same members can be in force at several indexes.
+So a configuration change is applied as late as possible: when an action or the reported members need it. That excludes
+no legal step, because the change can still be applied later.
 """
 
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
 from typing import Any
 
 from raftcheck.explain import steps as msg
@@ -25,7 +29,7 @@ Content = Append | int | None
 
 def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: Log) -> None:
     """Take the actions that a step consists of. `content` is that of the received message, `log` the reported log."""
-    change_term(sequence, step)
+    change_term(sequence, step, log)
     message = step.message
     match message:
         case msg.RequestVote():
@@ -42,23 +46,21 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
         i, u, t = message.commit, message.commit_term, content
         sequence.take("LearnCommitted", ("told", (i, u, t)), i=i, u=u, t=t)
     if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
-        while sequence.now.leader and sequence.now.commit_index < step.state.commit:
-            commit(sequence, step)  # a leader that is removed steps down when that is committed
-        sequence.take("StepAside")  # without a message from a leader
+        step_aside(sequence, step, log)
     if step.state.role == "leader":
         act_as_leader(sequence, step, log)
-    apply_changes(sequence, step)
+    apply_reported(sequence, step, log)
 
 
-def change_term(sequence: ActionSequence, step: TraceStep) -> None:
+def change_term(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
     state, message = step.state, step.message
     is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
     starts = state.vote == sequence.n and state.role in ("candidate", "leader") and not is_heard
     while sequence.now.current_term < state.term:
         if starts and sequence.now.current_term + 1 == state.term:
-            apply_changes(sequence, step)
-            sequence.take("Timeout")
+            apply_for(ActionSequence.time_out, sequence, step, log)
+            sequence.time_out()
         else:
             sequence.take("UpdateTerm", t=state.term - 1 if starts else state.term)
 
@@ -93,7 +95,7 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
     last = append.entries.last
     is_changed = step.log is not None or step.state.commit != sequence.now.commit_index
     if step.state.last < append.entries.start or any(not one.success and one.term == append.term for one in answers):
-        sequence.take("RefuseAppendEntries", append=append, i=step.state.last)
+        sequence.refuse_entries(append, step.state.last)
     elif is_changed or any(answer.success and answer.index == last for answer in answers):
         if not is_changed and last <= sequence.now.commit_index:
             sequence.take("AcknowledgeCommitted", append=append, i=last)
@@ -107,42 +109,97 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
 # Actions without a message
 
 
+def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Become a follower without a message from a leader. A removed leader first appends or commits its removal."""
+    if sequence.now.leader and log.last > sequence.now.log.last:
+        act_as_leader(sequence, step, log)
+    elif sequence.now.leader:
+        commit(sequence, step, log)
+    sequence.take("StepAside")
+
+
 def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     """Take the actions of a leader: become leader, append entries, commit."""
     if not sequence.now.leader:
+        apply_for(ActionSequence.become_leader, sequence, step, log)
         sequence.become_leader()
     if not log.first_difference(sequence.now.log) > sequence.now.log.last:
         reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
-        raise Refused("Leader Append-Only", reason, "log")
+        sequence.differ(Refused("Leader Append-Only", reason, "log"))
+        return
     for index in range(sequence.now.log.last + 1, log.last + 1):
         entry = log.entry(index)
         if entry.change is not None:
-            if sequence.now.commit_index < (committed := min(step.state.commit, index - 1)):
-                with suppress(Refused):  # the commit may also need the new configuration
-                    sequence.commit(committed)
-            apply_changes(sequence, step)  # before a new one is appended
+            settle(sequence, step, log)
+            apply_for(partial(ActionSequence.append_entry, entry=entry), sequence, step, log)
         sequence.append_entry(entry)
-    while sequence.now.commit_index < step.state.commit:
-        commit(sequence, step)
+    commit(sequence, step, log)
 
 
-def commit(sequence: ActionSequence, step: TraceStep) -> None:
-    """Advance the commit index to the reported one. If that needs a configuration change in force, commit it first."""
-    change = sequence.next_change()
-    try:
+def commit(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Advance the commit index to the reported one."""
+    if sequence.now.commit_index < step.state.commit:
+        prepare_commit(sequence, step, log, step.state.commit)
         sequence.commit(step.state.commit)
-    except Refused:
-        if not 0 < change <= step.state.commit:
-            raise
+
+
+def settle(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Commit entries before a change is appended, if possible: the reported commit may need the new configuration."""
+    known = sequence.now.log
+    highest = min(step.state.commit, known.last)
+    lowest = own_entry_from(sequence, known.last_change(known.last))
+    for index in (highest, lowest):
+        if sequence.now.commit_index < index <= highest:
+            prepare_commit(sequence, step, log, index)
+            if can_commit(sequence, index):
+                sequence.commit(index)
+
+
+def prepare_commit(sequence: ActionSequence, step: TraceStep, log: Log, index: int) -> None:
+    """Commit and apply the configuration changes that must be in force before an index can be committed."""
+    while 0 < (change := next_change(sequence, step, log)) <= index and not can_commit(sequence, index):
         if change > sequence.now.commit_index:
-            sequence.commit(change)
+            lowest = own_entry_from(sequence, change)
+            if lowest >= index or not can_commit(sequence, lowest):
+                return
+            sequence.commit(lowest)
         sequence.apply_change(change, sequence.now.log.change_at(change))
 
 
-def apply_changes(sequence: ActionSequence, step: TraceStep) -> None:
-    """Apply committed configuration changes up to the reported configuration; all if none is reported."""
+def can_commit(sequence: ActionSequence, index: int) -> bool:
+    return sequence.allows(partial(ActionSequence.commit, index=index))
+
+
+def own_entry_from(sequence: ActionSequence, index: int) -> int:
+    """Return the first index, from this one on, in the last term of the log: a leader commits only its own entries."""
+    return max((index, *sequence.now.log.firsts[-1:]))
+
+
+# Configuration changes that count when they are applied
+
+
+def next_change(sequence: ActionSequence, step: TraceStep, log: Log) -> int:
+    """Return the index of the next change if the reported state allows that it is applied in this step, else 0."""
+    change = sequence.next_change()
+    if not 0 < change <= step.state.commit:
+        return 0
     wanted = step.state.configuration
-    while sequence.now.configuration != wanted and 0 < (change := sequence.next_change()) <= sequence.now.commit_index:
+    later = (members for index, members in log.changes if change <= index <= step.state.commit)
+    return change if wanted is None or any(map(wanted.has_voters_of, later)) else 0
+
+
+def apply_for(action: Callable[[ActionSequence], None], sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Apply committed changes until an action is possible."""
+    while 0 < (change := next_change(sequence, step, log)) <= sequence.now.commit_index and not sequence.allows(action):
+        sequence.apply_change(change, sequence.now.log.change_at(change))
+
+
+def apply_reported(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Apply committed changes until the reported configuration is in force."""
+    while step.state.configuration not in (None, sequence.now.configuration):
+        change = next_change(sequence, step, log)
+        if not 0 < change <= sequence.now.commit_index:
+            return
         sequence.apply_change(change, sequence.now.log.change_at(change))
 
 
@@ -151,19 +208,24 @@ def apply_changes(sequence: ActionSequence, step: TraceStep) -> None:
 
 def require_equal(sequence: ActionSequence, state: TraceState, log: Log) -> None:
     """Raise Refused unless the actions lead to the reported state."""
+    for refusal in unexplained_values(sequence, state, log):
+        raise refusal
+
+
+def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) -> Iterator[Refused]:
+    """Yield a refusal for each reported value to which the actions do not lead."""
     now, members = sequence.now, state.configuration
     role = "follower" if state.role == "pre-candidate" else state.role
     for name, known, shown in (
         ("term", now.current_term, state.term),
         ("vote", now.voted_for, state.vote),
         ("role", now.role, role),
-        ("last index", now.log.last, state.last),
-        ("log", now.log, log),
+        ("log", now.log, log) if now.log.last == state.last else ("last index", now.log.last, state.last),
         ("commit index", now.commit_index, state.commit),
         ("configuration", now.configuration, now.configuration if members is None else members),
     ):
         if known != shown:
-            raise sequence.mismatch(name, known, shown)
+            yield sequence.mismatch(name, known, shown)
 
 
 def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]) -> Iterator[Refused]:
@@ -205,12 +267,14 @@ def content_of(message: msg.Message, sender: Server) -> Content:
 
 
 def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
-    """Raise Refused unless an action allows a sent message."""
-    if isinstance(message, FROM_LEADER):
+    """Check that an action allows a sent message."""
+    leads_term = sequence.now.leader and message.term == sequence.now.current_term
+    if isinstance(message, FROM_LEADER) and not leads_term:
         sequence = sequence.while_leading()
     term = sequence.now.current_term
     if not isinstance(message, (*PRE_VOTES, msg.Other)) and message.term != term:
-        raise Refused("UpdateTerm", f"it sends a message of term {message.term} in term {term}", "term of a message")
+        guard = "term of a refusal" if is_refusal(message) else "term of a message"
+        sequence.differ(Refused("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard))
     content = content_of(message, sequence.now)
     match message:
         case msg.RequestVote() | msg.RequestVoteResponse() | msg.PreVote() | msg.PreVoteResponse():
@@ -223,7 +287,14 @@ def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
             check_snapshot(sequence, message)
         case msg.AppendEntriesResponse(success=True, index=index) if index > sequence.acknowledged_in(term):
             reason = f"it acknowledges index {index}, but its log matches up to {sequence.acknowledged_in(term)}"
-            raise Refused("HandleAppendEntries", reason, "acknowledged index")
+            sequence.differ(Refused("HandleAppendEntries", reason, "acknowledged index"))
+
+
+def is_refusal(message: msg.Message) -> bool:
+    match message:
+        case msg.RequestVoteResponse(granted=False) | msg.AppendEntriesResponse(success=False):
+            return True
+    return False
 
 
 def check_vote_message(sequence: ActionSequence, message: Any) -> None:
@@ -237,7 +308,7 @@ def check_vote_message(sequence: ActionSequence, message: Any) -> None:
         case msg.RequestVote():
             sequence.take("RequestVote")
             sequence.require_sent("RequestVote", ("request_vote", (n, term, message.last_index, message.last_term)))
-        case msg.RequestVoteResponse(granted=True) if sequence.now.voted_for != to:
+        case msg.RequestVoteResponse(granted=True) if sequence.now.voted_for != to or sequence.now.is_vote_kept:
             sequence.require_sent("HandleRequestVote", ("vote", (n, term, to)))
         case msg.PreVote():
             sequence.take("RequestPreVote", t=term)
@@ -251,10 +322,9 @@ def check_snapshot(sequence: ActionSequence, message: msg.InstallSnapshot) -> No
     log, index = sequence.now.log, message.index
     if log.term_at(index) != message.index_term:
         reason = f"the entry at {index} has term {log.term_at(index)}, not {message.index_term}"
-        raise Refused("AppendEntries", reason, "term of a snapshot")
-    changes = (change for at, change in reversed(log.changes) if at <= index)
-    known = next(changes, sequence.now.configurations[0][1])
+        sequence.differ(Refused("AppendEntries", reason, "term of a snapshot"))
+    known = sequence.now.configuration_at(log.last_change(index))
     if message.configuration is not None and message.configuration != known:
         reason = f"the configuration at {index} is {known}, not {message.configuration}"
-        raise Refused("Apply", reason, "configuration of a snapshot")
+        sequence.differ(Refused("Apply", reason, "configuration of a snapshot"))
     sequence.send_snapshot(message.term, index)

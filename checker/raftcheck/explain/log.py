@@ -18,6 +18,10 @@ class LogEntry(NamedTuple):
     term: int
     change: Any = None
 
+    def __str__(self) -> str:
+        members = "" if self.change is None else f" with the members {self.change}"
+        return f"one of term {self.term}{members}"
+
 
 class Log(NamedTuple):
     """The entries after `start` up to `last`: `terms[k]` is the term from `firsts[k]` on; `changes` in order of index.

@@ -14,7 +14,9 @@ class Server(msgspec.Struct, frozen=True):
     `match_index` and `votes_granted` are upper limits: an implementation that knows less can only do less.
     `applied` is the index of the last applied configuration change. `configuration` counts for the server, and
     `configurations` has those after the changes that it has applied, each with the index of the change. `acknowledged`
-    has the latest term with acknowledged entries, and the last index of them.
+    has the latest term with acknowledged entries, and the last index of them. `leader_commit` has the latest term
+    with a message of the leader, and the highest commit index in these messages. `is_vote_kept`: `voted_for` is left
+    over from an earlier term, so no vote was given in this one.
     """
 
     current_term: int = 0
@@ -29,6 +31,8 @@ class Server(msgspec.Struct, frozen=True):
     configuration: TraceConfiguration = TraceConfiguration()
     configurations: tuple[tuple[int, TraceConfiguration], ...] = ()
     acknowledged: tuple[int, int] = (0, 0)
+    leader_commit: tuple[int, int] = (0, 0)
+    is_vote_kept: bool = False
 
     @property
     def role(self) -> str:

@@ -43,6 +43,10 @@ class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid
         """Return whether some servers are a quorum, during joint consensus of both sets of voters."""
         return bool(self.voters) and Members(self.voters, self.outgoing).is_quorum(servers)
 
+    def has_voters_of(self, other: "TraceConfiguration") -> bool:
+        """Return whether two configurations differ at most in their learners."""
+        return (self.voters, self.outgoing) == (other.voters, other.outgoing)
+
     def may_lead_to(self, other: "TraceConfiguration") -> bool:
         """Return whether a configuration change is allowed: one voter more or less, or into or out of joint consensus.
 

@@ -12,6 +12,10 @@ from raftcheck.model import ModelError
 
 Answer = Literal["accept", "differs", "reject", "undecided"]
 
+UNSAFE_MEANS = (
+    "unsafe: the proof needs the condition, so a longer run may break a promise; --allow accepts only its own name"
+)
+
 
 class UnreadableError(ModelError):
     """Raised for an invalid or unreadable file: `what` is the error, `line` counts from 1 (0: the whole file)."""
@@ -42,17 +46,24 @@ class Rejection:
 class Difference:
     """A kind of events that the specification does not know, although no promise of Raft is broken.
 
-    `first` is the first of them, `count` their number. `is_allowed`: the caller accepts them (`--allow`).
+    `first` is the first of them, `count` their number. `condition` is the name of the false condition, as `--allow`
+    takes it. `is_unsafe`: the proof of Raft's safety needs this condition. `is_allowed`: the caller accepts them.
     """
 
     first: Rejection
+    condition: str
+    is_unsafe: bool
     count: int = 1
     is_allowed: bool = False
 
     def __str__(self) -> str:
-        times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
+        first = self.first
+        kind = "unsafe" if self.is_unsafe else "harmless"
         allowed = ", allowed" if self.is_allowed else ""
-        return f"{self.first.rule}: {self.first.reason} ({times} {self.first.where}{allowed}): {self.first.event}"
+        times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
+        return (
+            f"{self.condition} ({kind}{allowed}): {first.rule}: {first.reason} ({times} {first.where}): {first.event}"
+        )
 
 
 @dataclass(frozen=True)
@@ -87,15 +98,26 @@ class Judgement:
         """Whether everything is allowed; False if undecided."""
         return self.answer == "accept"
 
+    @property
+    def unsafe(self) -> tuple[Difference, ...]:
+        """The differences from conditions that the proof needs, also the allowed ones."""
+        return tuple(difference for difference in self.differences if difference.is_unsafe)
+
     def __str__(self) -> str:
         return "\n".join(self._lines())
+
+    def _summary(self, counted: str) -> str:
+        if self.rejection:
+            return self.rejection.where
+        passed = f"no promise broken in {counted}" if self.differences else f"all {counted} are allowed"
+        summary = self.why or passed
+        names = [f"{one.condition} (allowed)" if one.is_allowed else one.condition for one in self.unsafe]
+        return f"unsafe: {', '.join(names)}; {summary}" if names else summary
 
     def _lines(self) -> Iterator[str]:
         """Yield the report line by line; the first line has the answer."""
         rejection, counted = self.rejection, f"{self.checked:,} {self.unit}"
-        passed = f"no promise broken in {counted}" if self.differences else f"all {counted} are allowed"
-        summary = rejection.where if rejection else self.why or passed
-        yield f"{self.answer.upper()}: {self.subject}: {summary} ({self.seconds:.1f} s)"
+        yield f"{self.answer.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
         if rejection:
             yield f"  {rejection.event}"
             yield f"  breaks {rejection.rule}: {rejection.reason}"
@@ -109,6 +131,8 @@ class Judgement:
         if self.differences:
             yield "differences from the specification:"
             yield from (f"  {difference}" for difference in self.differences)
+        if self.unsafe and not rejection:
+            yield UNSAFE_MEANS
         yield f"checked against {self.against}"
         yield from (f"assuming {assumption}" for assumption in self.assumptions)
         for name, value in self.details.items():

@@ -129,7 +129,7 @@ def test_options() -> None:
     judgement = check_adapter(Mistaken("deletes messages"), "at-most-once")
     assert (judgement.answer, judgement.checked) == ("accept", len(QUESTIONS) - 1)
     assert "does not apply: the network is at-most-once" in str(judgement)
-    assert check_adapter(Mistaken("reports next as match"), allow=["HandleAcknowledgement"]).is_accepted
+    assert check_adapter(Mistaken("reports next as match"), allow=["count-acknowledgements-nobody-sent"]).is_accepted
 
 
 def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:

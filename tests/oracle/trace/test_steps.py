@@ -264,7 +264,7 @@ LEADS_WITHOUT_IT = gets(vote("bc", 2), state(2, "c", "leader", 0, 1), log=log(0,
 
 @pytest.mark.parametrize(
     ("options", "code"),
-    [([], 5), (["--strict"], 1), (["--allow", "HandleRequestVote"], 0), (["--allow", "Timeout"], 5)],
+    [([], 5), (["--strict"], 1), (["--allow", "no-up-to-date-check"], 0), (["--allow", "HandleRequestVote"], 5)],
 )
 def test_harm_is_found_after_a_difference(options: list[str], code: int, tmp_path: Path) -> None:
     """b votes for c, whose log is behind. The harm is that c leads without a committed entry."""
@@ -281,7 +281,7 @@ def test_the_harm_is_named_and_the_difference_listed(tmp_path: Path) -> None:
 
 def test_a_state_that_is_unknown_after_a_difference_is_undecided(tmp_path: Path) -> None:
     records = [header(), *COMMITMENT, step("b", "other", state(1, "a", "follower", 1, 3))]
-    judgement = judged(tmp_path, records, allow=["HandleAppendEntries"])
+    judgement = judged(tmp_path, records, allow=["HandleAppendEntries.log"])
     assert judgement.answer == "undecided"
     assert "the log of b is unknown: it ends at 3, not at 1" in judgement.why
 
@@ -294,7 +294,7 @@ def test_a_difference_is_listed_once_and_counted(tmp_path: Path) -> None:
 
 def test_an_unknown_rule_is_not_allowed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "Timeouts"]) == 2
-    assert "--allow must be one of Timeout, RequestVote, " in capsys.readouterr().err
+    assert "'Timeouts': expected a condition or an action, such as Timeout\n" in capsys.readouterr().err
     etcd = ROOT / "tests/data/traces/cases/00-base.ndjson"
     assert main(["judge", "trace", str(etcd), "--format", "etcd", "--allow", "Timeout"]) == 2
     assert "the format etcd does not support --allow" in capsys.readouterr().err

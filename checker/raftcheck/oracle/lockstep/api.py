@@ -4,11 +4,12 @@ import shlex
 import time
 from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
+from itertools import cycle
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftcheck.explain.steps import NetworkName
 from raftcheck.explore.simulate import seed_of_walk
@@ -27,6 +28,7 @@ from raftcheck.oracle.lockstep.schedules import (
     schedule_of,
     write_schedule,
 )
+from raftcheck.oracle.trace.conditions import CONDITIONS, allowed_conditions
 from raftcheck.oracle.trace.judge import StepJudge
 from raftcheck.oracle.trace.network import UndecidedError, UnknownStateError
 from raftimpl.core.raft import MAX_SERVERS
@@ -57,9 +59,9 @@ class LockstepPlan:
     """The requests to a peer: `steps` in total, in `runs` runs that begin with empty disks.
 
     `network` is the kind of network; None means the one that the peer names. The runs end after `max_seconds`. A
-    rejected schedule is shortened with at most `shorten_requests` further requests. The peer may differ from the rules
-    in `allow`; if `strict`, the first other difference is rejected. With `spares`, the members change: this number of
-    servers can join.
+    rejected schedule is shortened with at most `shorten_requests` further requests. The peer may differ from the
+    conditions in `allow`; if `strict`, the first other difference is rejected. With `spares`, the members change: this
+    number of servers can join.
     """
 
     servers: int = 3
@@ -74,6 +76,7 @@ class LockstepPlan:
     spares: int = 0
 
     def __post_init__(self) -> None:
+        allowed_conditions(self.allow)
         if not 1 <= self.servers <= MAX_SERVERS:
             raise ModelError(f"servers must be from 1 to {MAX_SERVERS}, not {self.servers}")
         for name, value in (("steps", self.steps), ("seed", self.seed + 1), ("runs", self.number_of_runs)):
@@ -98,13 +101,20 @@ class LockstepPlan:
         return LockstepRun(peer, names, seed, self.network, spares=spares, allow=self.allow, strict=self.strict)
 
 
+class DifferingRun(NamedTuple):
+    """The seed and the events of a run with a difference."""
+
+    seed: int
+    events: list[LockstepEvent]
+
+
 @dataclass
 class LockstepOutcome:
     """The result of all runs of a peer, or of the reference.
 
     `requests` counts all requests, `recovery_requests` those after the last fault of a run, `checked` the judged steps.
     `unrecovered` has the numbers of the runs that did not recover. `last` is the last run. `differences` are those from
-    the specification, `schedules` the seed of the run and the events up to the first difference of each rule.
+    the specification, and `schedules` has the first run with each of them; both by the name of the condition.
     """
 
     runs: int = 0
@@ -116,8 +126,8 @@ class LockstepOutcome:
     unrecovered: list[int] = field(default_factory=list)
     last: LockstepRun | None = None
     why: str = ""
-    differences: dict[tuple[str, str], Difference] = field(default_factory=dict)
-    schedules: dict[str, tuple[int, list[LockstepEvent]]] = field(default_factory=dict)
+    differences: dict[str, Difference] = field(default_factory=dict)
+    schedules: dict[str, DifferingRun] = field(default_factory=dict)
 
     @property
     def random_requests(self) -> int:
@@ -131,12 +141,16 @@ class LockstepOutcome:
         self.checked += run.judge.checked
         self.figures.update(run.figures)
         self.unsupported.update(run.unsupported)
-        for kind, found in run.judge.differences.items():
+        for name, found in run.judge.differences.items():
             first = replace(found.first, where=f"{found.first.where} of run {self.runs}")
-            known = self.differences.setdefault(kind, replace(found, first=first, count=0))
-            self.differences[kind] = replace(known, count=known.count + found.count)
-            if not found.is_allowed:
-                self.schedules.setdefault(found.first.rule, (run.seed, list(run.events)))
+            known = self.differences.setdefault(name, replace(found, first=first, count=0))
+            self.differences[name] = replace(known, count=known.count + found.count)
+            self.schedules.setdefault(name, DifferingRun(run.seed, list(run.events)))
+
+
+def differs(differences: Mapping[str, Difference]) -> bool:
+    """Return whether there is a difference that is not allowed."""
+    return any(not difference.is_allowed for difference in differences.values())
 
 
 def judge_lockstep(
@@ -163,9 +177,8 @@ def judge_lockstep(
     `progress` is called with the number of requests and the seconds. Raises AdapterError for an adapter that breaks the
     protocol, ModelError for invalid arguments.
     """
-    plan = LockstepPlan(
-        servers, steps, seed, runs, network, max_seconds, allow=tuple(allow), strict=strict, spares=spares
-    )
+    allowed = tuple(allowed_conditions(allow))
+    plan = LockstepPlan(servers, steps, seed, runs, network, max_seconds, allow=allowed, strict=strict, spares=spares)
     with closing(Adapter(command, answer_seconds)) as peer:
         return judge_peer(peer, plan, save, progress)
 
@@ -190,8 +203,8 @@ def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = No
             if recovered is False:
                 outcome.unrecovered.append(outcome.runs)
         except UndecidedError as error:
-            differs = any(not difference.is_allowed for difference in run.judge.differences.values())
-            if not (differs and isinstance(error, UnknownStateError)):  # else the differences are the answer
+            is_answered = isinstance(error, UnknownStateError) and differs(run.judge.differences)
+            if not is_answered:
                 outcome.why = str(error)
         outcome.add(run, requests)
         if run.rejection is not None or outcome.why:
@@ -228,18 +241,21 @@ def judge_peer(
         time_of_reference = plan.max_seconds if why else None
         reference = drive(ReferencePeer(), replace(plan, network=run.network, max_seconds=time_of_reference))
         missing = missing_figure(outcome, reference)
-        if missing and outcome.schedules:
+        if missing and differs(outcome.differences):
             details["not covered"] = missing
-        why = why or ("" if outcome.schedules else missing)
+        else:
+            why = why or missing
         for figure in filter(reference.figures.get, FIGURES):
             details[figure] = f"{outcome.figures[figure]:,} (the reference: {reference.figures[figure]:,})"
     if run.rejection is None and outcome.schedules and not outcome.why:
-        search = HarmSearch(peer, plan, outcome.schedules)
+        search = HarmSearch(peer, plan, outcome)
         run = search.broken_run(is_over) or run
         place = f"request {search.requests:,} of a search that began with the differences"
         details["search for a broken promise"] = f"{search.requests:,} further requests"
-        if run.rejection is None and search.shortest:
-            details |= saved_schedule(search.shortest[0], peer, save, "lead to the first difference")
+        if run.rejection is None and not differs(outcome.differences):
+            why = why or search.why
+        if run.rejection is None and (shortest := search.first_difference()):
+            details |= saved_schedule(shortest, peer, save, "lead to the first difference")
     if run.rejection is not None:
         rejection, schedule = shrink_rejection(run, place, plan, peer, save)
         details |= schedule
@@ -260,38 +276,57 @@ def judge_peer(
 class HarmSearch:
     """Looks for a schedule in which a difference leads to a broken promise.
 
-    `shortest` has the shortest run up to the first difference of each rule. `requests` counts those after them.
+    It also begins at allowed differences, and adds new differences to the outcome. `requests` counts the requests after
+    the differences. `why` is the reason if the search is incomplete.
     """
 
-    def __init__(
-        self, peer: Peer, plan: LockstepPlan, schedules: Mapping[str, tuple[int, list[LockstepEvent]]]
-    ) -> None:
-        self._peer, self._plan, self.requests = peer, plan, 0
-        found = (self._shortest(rule, schedules) for rule in schedules)
-        self.shortest = [run for run in found if run is not None]
+    def __init__(self, peer: Peer, plan: LockstepPlan, outcome: LockstepOutcome) -> None:
+        self._peer = peer
+        self._plan = plan
+        self._differences = outcome.differences
+        self.requests = 0
+        self.why = ""
+        found = {name: self._shrink(name, run) for name, run in outcome.schedules.items()}
+        self._shortest = {name: run for name, run in found.items() if run is not None}
+        if len(self._shortest) < len(found):
+            self.why = "the search for a broken promise cannot repeat a difference: the peer is not deterministic"
 
-    def _shortest(self, rule: str, schedules: Mapping[str, tuple[int, list[LockstepEvent]]]) -> LockstepRun | None:
-        seed, events = schedules[rule]
-        others = tuple(other for other in schedules if other != rule)
-        strict = replace(self._plan, strict=True, allow=(*self._plan.allow, *others))
-        return ScheduleShrinker(lambda: strict.begin(self._peer, seed), rule, strict.shorten_requests).shrink(events)
+    def _shrink(self, name: str, run: DifferingRun) -> LockstepRun | None:
+        """Return the shortest run that ends with a difference from a condition."""
+        plan = replace(self._plan, strict=True, allow=tuple(CONDITIONS.keys() - {name}))
+        rule = self._differences[name].first.rule
+        return ScheduleShrinker(lambda: plan.begin(self._peer, run.seed), rule, plan.shorten_requests).shrink(
+            run.events
+        )
+
+    def first_difference(self) -> LockstepRun | None:
+        """Return the shortest run up to the first difference that is not allowed; an unsafe one if there is one."""
+        names = [name for name in self._shortest if not self._differences[name].is_allowed]
+        unsafe = [name for name in names if self._differences[name].is_unsafe]
+        return next((self._shortest[name] for name in unsafe or names), None)
 
     def broken_run(self, is_over: Callable[[], bool]) -> LockstepRun | None:
-        """Continue the shortest runs at random; return the first one that breaks a promise."""
-        for number in range(self._plan.steps // CONTINUATION):
-            if is_over() or not self.shortest:
-                break
-            start = self.shortest[number % len(self.shortest)]
-            try:
+        """Continue the shortest runs at random; return the first one that is rejected."""
+        for number, start in zip(range(self._plan.steps // CONTINUATION), cycle(self._shortest.values())):
+            with suppress(UndecidedError):  # neither confirms nor refutes a violation
                 run = replay(partial(self._plan.begin, self._peer, start.seed), start.events)
-                before = run.requests
-                execute(run, seed_of_walk(self._plan.seed, number), before + CONTINUATION, is_over)
-            except UndecidedError:  # neither confirms nor refutes a violation
-                continue
-            self.requests += run.requests - before
-            if run.rejection is not None:
-                return run
+                self._continue(run, seed_of_walk(self._plan.seed, number), is_over)
+                if run.rejection is not None:
+                    return run
+            if is_over():
+                self.why = "time limit reached in the search for a broken promise"
+                break
         return None
+
+    def _continue(self, run: LockstepRun, seed: int, is_over: Callable[[], bool]) -> None:
+        before = run.requests
+        try:
+            execute(run, seed, before + CONTINUATION, is_over)
+        finally:
+            self.requests += run.requests - before
+            for name, found in run.judge.differences.items():
+                first = replace(found.first, where=f"{found.first.where} of a run of the search")
+                self._differences.setdefault(name, replace(found, first=first))
 
 
 def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
@@ -357,6 +392,7 @@ def replay_lockstep(
     strict: bool = False,
 ) -> Judgement:
     """Repeat a saved schedule, on the same peer or on another."""
+    allow = allowed_conditions(allow)
     with closing(Adapter(command, answer_seconds)) as peer:
         return replay_peer(peer, read_schedule(file), str(file), allow, strict)
 
@@ -384,7 +420,7 @@ def replay_peer(
     except UndecidedError as error:
         return Judgement(f"{peer.name}, {name} repeated", 0, "steps", StepJudge.against, why=str(error))
     impossible, why = len(schedule.events) - len(run.events), ""
-    if impossible and run.rejection is None and not run.judge.differences:
+    if impossible and run.rejection is None and not differs(run.judge.differences):
         why = f"{impossible} of its {len(schedule.events)} requests were not possible or had no effect"
     is_found = run.rejection or run.judge.differences
     return Judgement(

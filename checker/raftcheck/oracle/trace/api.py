@@ -34,8 +34,9 @@ def judge_trace(
     """Judge the recorded trace of a cluster; `file` may be "-" for stdin.
 
     `network` is the kind of network between the servers; by default the one named in the trace, or the least reliable.
-    Steps that differ from the specification, but break no promise of Raft, are listed; those of the rules `allow` are
-    accepted. The first other one is rejected if `strict`, and always in the format etcd.
+    Steps that differ from the specification, but break no promise of Raft, are listed. `allow` names the conditions
+    that may be false; the name of an action stands for its harmless ones. The first other difference is rejected if
+    `strict`, and always in the format etcd.
     `observe` is called after each line, with the judge and the line.
     `progress` is called with the number of events and the seconds. The time is linear in the number of events, memory
     is bounded. Raises UnreadableError, with the line, for an invalid trace.

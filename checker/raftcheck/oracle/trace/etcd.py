@@ -93,7 +93,7 @@ class EtcdJudge:
         self._in_force: dict[int, TraceConfiguration] = {}
         self._kinds: Counter[str] = Counter()
         self.checked = 0
-        self.differences: dict[tuple[str, str], Difference] = {}
+        self.differences: dict[str, Difference] = {}
 
     def log_of(self, server: str) -> Log:
         """Return the log of a server; the first one, if the trace allows several."""
@@ -173,6 +173,7 @@ class EtcdJudge:
             known = ", ".join(map(str, ends[:5])) + (", ..." if len(ends) > 5 else "")
             raise Refused("Restart", f"its log ends at {event.log}; the log on its disk may end at {known}")
         node.alternatives = on_disk
+        self._properties.lose_unsynced(node.name)
         has_run = any(one.server != Server() for one in on_disk)
         node.phase, node.restarts = "restarting" if has_run else "new", node.restarts + 1
         node.last_certain, node.is_pre_candidate, node.restored = Server(), False, None

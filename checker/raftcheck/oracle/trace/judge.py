@@ -6,33 +6,28 @@ Every step should be a sequence of actions of the specification, and must not br
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace as with_fields
+from functools import partial
 from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
 from raftcheck.explain import steps as msg
-from raftcheck.explain.actions import ACTIONS, Actions, ActionSequence, Append, Refused
-from raftcheck.explain.inference import (
-    Content,
-    check_sent,
-    content_of,
-    infer_actions,
-    require_equal,
-    unexplained_counts,
-)
+from raftcheck.explain.actions import Actions, ActionSequence, Append, Refused
+from raftcheck.explain.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
 from raftcheck.explain.log import Log, LogEntry
 from raftcheck.explain.server import Server
 from raftcheck.model import ModelError
 from raftcheck.oracle.judgement import Difference, Rejection, UnreadableError
 from raftcheck.oracle.lines import Lines
-from raftcheck.oracle.trace.network import NETWORKS, UndecidedError, UnknownStateError
-from raftcheck.oracle.trace.properties import SafetyProperties
+from raftcheck.oracle.trace.conditions import allowed_conditions, condition_of
+from raftcheck.oracle.trace.network import NETWORKS, UndecidedError, Unreliable
+from raftcheck.oracle.trace.observed import ObservedStep
+from raftcheck.oracle.trace.properties import SafetyProperties, check_installed
 
 HEADER, STEP = msgspec.json.Decoder(msg.TraceHeader), msgspec.json.Decoder(msg.TraceStep)
 
-RULES = (*ACTIONS, "Network")
-"""The rules from which a step may differ."""
+NO_MEMBERS = msg.TraceConfiguration()
 
 
 class MalformedStepError(ModelError):
@@ -42,9 +37,9 @@ class MalformedStepError(ModelError):
 class StepJudge:
     """Judges the steps of a cluster one by one. `checked` counts them.
 
-    After a step that no action explains, while no promise of Raft is broken, judging continues from the reported state.
-    `differences` has these steps: one for each action and false condition. If `strict`, the first one whose rule is not
-    in `allow` is rejected.
+    A false condition does not end the judgement: the rest of the step is judged, and the next steps begin at the
+    reported state. `differences` has the false conditions by name. If `strict`, the first one that is not in `allow` is
+    rejected. Raises ModelError for an unknown name in `allow`.
     """
 
     unit = "steps"
@@ -61,18 +56,21 @@ class StepJudge:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
         self.checked = 0
         self._network = NETWORKS[network or header.network]()
+        # It tells a message that arrives too often or too late from one that was never sent.
+        self._all_sent = None if (network or header.network) == "any" else Unreliable()
         self.assumptions = (self._network.meaning, "the changes of a step are durable before its messages are sent")
         when_appended = header.configuration_from == "appended"
         self._actions = Actions(lambda change, _, members: change == members, when_appended)
         self._servers: dict[str, Server] = {}
-        self._first = {name: initial_server(members) for name in (*header.servers, *header.learners)}
+        self._first = Server(configuration=members, configurations=((0, members),))
         self._matches: dict[str, tuple[int, dict[str, int]]] = {}
         self._properties = SafetyProperties()
         self._taken: Counter[str] = Counter()
-        self._allow, self._is_strict = allow, strict
-        self.differences: dict[tuple[str, str], Difference] = {}
+        self._allowed = allowed_conditions(allow)
+        self._is_strict = strict
+        self.differences: dict[str, Difference] = {}
         self._line = 0
-        for server in self._first:
+        for server in (*header.servers, *header.learners):
             self._actions.add_server(server)
 
     @property
@@ -85,8 +83,14 @@ class StepJudge:
 
     def members(self, server: str) -> frozenset[str]:
         """Return the members of the cluster, as a server knows them."""
-        configuration = self._servers[server].configuration
+        configuration = self._newest_configuration(self._servers[server])
         return configuration.voters | configuration.learners
+
+    def _newest_configuration(self, server: Server) -> msg.TraceConfiguration:
+        """Return the last configuration that may be in force: a trace need not show that a change is applied."""
+        if self._actions.when_appended:
+            return server.configuration
+        return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
 
     def line(self, lines: Lines, text: str) -> Rejection | None:
         """Judge the step in a line. Raises UnreadableError if it is invalid."""
@@ -113,59 +117,71 @@ class StepJudge:
 
     def _note(self, step: msg.TraceStep, refusal: Refused) -> None:
         """Record a difference. Raises the refusal if it is not tolerated."""
-        is_allowed = refusal.action in self._allow
+        condition = condition_of(refusal)
+        is_allowed = condition.name in self._allowed
         if self._is_strict and not is_allowed:
             raise refusal
-        kind = (refusal.action, refusal.guard)
-        known = self.differences.get(kind) or Difference(self._rejection(step, refusal), 0, is_allowed)
-        self.differences[kind] = with_fields(known, count=known.count + 1)
+        known = self.differences.get(condition.name)
+        if known is None:
+            known = Difference(self._rejection(step, refusal), condition.name, condition.is_needed, 0, is_allowed)
+        self.differences[condition.name] = with_fields(known, count=known.count + 1)
 
     def _judge(self, step: msg.TraceStep, before: Server | None) -> None:
         self._require_fields(step, before)
-        known, content = before or self._first_of(step.server), self._receive(step)
-        sequence = ActionSequence(self._actions, step.server, known)
-        self._explain(sequence, step, content)
+        step = self._with_first_members(step)
+        known = before or self._first
+        content = self._receive(step)
+        log = self._log_after(known.log, step, content)
+        sequence = ObservedStep(self._actions, step, known, log, partial(self._note, step))
+        if step.event != "start":
+            infer_actions(sequence, step, content, log)
+        elif before is not None:
+            sequence.start_again()
+        sequence.compare(self._properties.log_of_leader(step.state.term))
+        if isinstance(content, Append):
+            sequence.note_commit(content)
         self._check_known(sequence, step)
         for sent in step.sends:
-            try:
-                check_sent(sequence, sent)
-            except Refused as refusal:
-                self._note(step, refusal)
+            check_sent(sequence, sent)
         self._properties.check(step.server, known, sequence.now, step.sends, starts=step.event == "start")
+        if isinstance(step.message, msg.InstallSnapshot):
+            check_installed(step.message, known, sequence.now, step.state.configuration)
         for sent in step.sends:
-            self._network.send((sent.sender, sent.to), without_id(sent), content_of(sent, sequence.now))
+            for network in filter(None, (self._network, self._all_sent)):
+                network.send((sent.sender, sent.to), without_id(sent), content_of(sent, sequence.now))
             if isinstance(sent, msg.AppendEntries):
-                self._properties.check_data(sent.prev_index, sent.entries)
+                self._properties.check_entries(sent.prev_index, sent.entries)
         self._servers[step.server] = sequence.now
         self._taken.update(sequence.taken)
 
-    def _explain(self, sequence: ActionSequence, step: msg.TraceStep, content: Content) -> None:
-        """Take the actions that lead to the reported state. If no action explains it, take over the state."""
-        log = self._log_after(sequence.now.log, step, content)
-        try:
-            if step.event != "start":
-                infer_actions(sequence, step, content, log)
-            elif step.server in self._servers:
-                restart(sequence, step)
-            require_equal(sequence, step.state, log)
-        except Refused as refusal:
-            self._note(step, refusal)
-            if step.state.last > log.last:
-                reason = f"the log of {step.server} is unknown: it ends at {step.state.last}, not at {log.last}"
-                raise UnknownStateError(reason) from refusal
-            log = log.cut(step.state.last)
-            leaders = self._properties.log_of_leader(step.state.term)
-            sequence.observe(step.state, log, log.common_with(leaders) if leaders else 0)
+    def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
+        """Return the step with the first members if a server that joins does not know any yet.
+
+        In the specification, every server begins with the first members.
+        """
+        first = self._first.configuration
+        if step.state.configuration != NO_MEMBERS or step.server in first.voters | first.learners:
+            return step
+        return replace(step, state=replace(step.state, configuration=first))
 
     def _receive(self, step: msg.TraceStep) -> Content:
-        message = step.message
-        if message is None:
+        if step.message is None:
             return None
+        message = without_id(step.message)
         try:
-            content: Content = self._network.receive((message.sender, message.to), without_id(message))
-        except Refused as refusal:
-            self._note(step, refusal)
-            return content_of(message, self._servers.get(message.sender) or self._first_of(message.sender))
+            content: Content = self._network.receive((message.sender, message.to), message)
+        except Refused:
+            return self._receive_unexpected(step, message)
+        return content
+
+    def _receive_unexpected(self, step: msg.TraceStep, message: msg.Message) -> Content:
+        """Return the content of a message that the network cannot deliver."""
+        try:
+            content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
+        except Refused:
+            self._note(step, Refused("Network", "the sender has sent no such message", "never sent"))
+            return content_of(message, self._servers.get(message.sender, self._first))
+        self._note(step, Refused("Network", "the message has already arrived, or a later one has", "delivery"))
         return content
 
     def _require_fields(self, step: msg.TraceStep, before: Server | None) -> None:
@@ -186,10 +202,6 @@ class StepJudge:
         if before is None and (step.state.term or step.state.last):
             raise UndecidedError(f"server {step.server} does not start with an empty log in term 0")
 
-    def _first_of(self, server: str) -> Server:
-        """Return the initial state of a server. One that joins later does not know the members."""
-        return self._first.get(server, initial_server(msg.TraceConfiguration()))
-
     def _log_after(self, log: Log, step: msg.TraceStep, content: Content) -> Log:
         """Return the reported log. A step that installs a snapshot need not contain its entries."""
         change = step.log
@@ -200,7 +212,7 @@ class StepJudge:
             return log
         if change.keep > log.last:
             raise MalformedStepError(f"a step keeps {change.keep} entries of a log that ends at {log.last}")
-        self._properties.check_data(change.keep, change.entries)
+        self._properties.check_entries(change.keep, change.entries)
         entries = (LogEntry(entry.term, entry.configuration) for entry in change.entries)
         return log.cut(change.keep).followed_by(entries)
 
@@ -211,7 +223,7 @@ class StepJudge:
             self._matches.pop(step.server, None)
         term, matched = self._matches.get(step.server, (0, {}))
         matched = matched if term == now.current_term else {}
-        members = now.configuration  # a server that is removed and added again starts at 0
+        members = self._newest_configuration(now)  # a server that is removed and added again starts at 0
         matched = {name: index for name, index in matched.items() if members.is_voter(name) or name in members.learners}
         for refusal in unexplained_counts(sequence, state, matched):
             self._note(step, refusal)
@@ -221,13 +233,6 @@ class StepJudge:
             sequence.now = replace(now, votes_granted=votes, match_index=tuple({**known, **counted}.items()))
         if state.match is not None:
             self._matches[step.server] = (now.current_term, {**matched, **state.match})
-
-
-def restart(sequence: ActionSequence, step: msg.TraceStep) -> None:
-    """Start a server after a crash, with the reported configuration if it was ever in force there."""
-    past, wanted = sequence.now.configurations, step.state.configuration
-    index, members = next((one for one in past if one[1] == wanted), past[-1])
-    sequence.restart(step.state.commit, index, members)
 
 
 def read_header(lines: Lines) -> msg.TraceHeader:
@@ -246,10 +251,6 @@ def read_header(lines: Lines) -> msg.TraceHeader:
     if len({*header.servers, *header.learners}) < len(header.servers) + len(header.learners):
         raise lines.error("the header names a server twice")
     return header
-
-
-def initial_server(members: msg.TraceConfiguration) -> Server:
-    return Server(configuration=members, configurations=((0, members),))
 
 
 def without_id(message: msg.Message) -> msg.Message:

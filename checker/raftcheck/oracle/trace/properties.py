@@ -21,7 +21,8 @@ class SafetyProperties:
     `_votes`: the latest term in which a server has sent a vote, and its candidate. `_acknowledged`: the latest term in
     which it has acknowledged entries, the last index of them, and its log up to the last entry that it has ever
     acknowledged. `_commits`: the term in which it last advanced its commit index, and that index. `_led`: the latest
-    term that it has led, and its log then.
+    term that it has led, and its log then. `_held`: the highest commit index that it has ever had; a restart may lower
+    the commit index, but must keep these entries. `_changes`: the members in the entry with an index and a term.
     """
 
     def __init__(self) -> None:
@@ -31,7 +32,9 @@ class SafetyProperties:
         self._acknowledged: dict[str, tuple[int, int, Log]] = {}
         self._commits: dict[str, tuple[int, int]] = {}
         self._led: dict[str, tuple[int, Log]] = {}
+        self._held: dict[str, int] = {}
         self._committed = Log()
+        self._changes: dict[tuple[int, int], msg.TraceConfiguration] = {}
         self._data = OrderedDict[tuple[int, int], str]()
         self._highest_forgotten = 0
 
@@ -69,6 +72,11 @@ class SafetyProperties:
                 self._check_complete(n, self._commits)
         if commit > before.commit_index:
             self._check_committed(n, after, before.commit_index)
+            self._held[n] = max(commit, self._held.get(n, 0))
+
+    def lose_unsynced(self, n: str) -> None:
+        """Let a server restart from an earlier state, for traces in which a step need not be durable."""
+        self._held.pop(n, None)
 
     def log_of_leader(self, term: int) -> Log | None:
         """Return the log of the leader of a term, None if it is unknown or has led a later term."""
@@ -96,8 +104,9 @@ class SafetyProperties:
         """Check that a changed log keeps the promised entries, and matches the logs of the others."""
         log, known = after.log, before.log
         kept = log.common_with(known)
-        if kept < before.commit_index:
-            raise Refused("Applied Entries Stay", f"the log was {known} and committed up to {before.commit_index}")
+        held = self._held.get(n, 0)
+        if kept < held:
+            raise Refused("Applied Entries Stay", f"the log was {known} and committed up to {held}")
         if kept < known.last and before.leader and after.leader and before.current_term == after.current_term:
             raise Refused("Leader Append-Only", f"the leader's log was {known}, and is {log}")
         term, index, acknowledged = self._acknowledged.get(n, NO_ENTRIES)
@@ -154,12 +163,15 @@ class SafetyProperties:
                 )
                 raise Refused("Leader Completeness", reason)
 
-    def check_data(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
-        """Check that the entries after an index have the same data wherever their index and term appear.
+    # The content of entries
+
+    def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
+        """Check that the entries after an index have the same content wherever their index and term appear.
 
         Raises Refused if one does not, UndecidedError if its data may be forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
+            self._check_members(index, entry)
             if entry.data is None:
                 continue
             place = (index, entry.term)
@@ -174,3 +186,32 @@ class SafetyProperties:
             if len(self._data) > MAX_REMEMBERED:
                 (forgotten, _), _ = self._data.popitem(last=False)
                 self._highest_forgotten = max(self._highest_forgotten, forgotten)
+
+    def _check_members(self, index: int, entry: msg.TracedEntry) -> None:
+        place = (index, entry.term)
+        known = self._changes.get(place)
+        if known == entry.configuration:
+            return
+        # Entries without members are too many to remember, but the logs have them.
+        logs = (self._committed, *self._logs.values())
+        if known is not None or any(log.term_at(index) == entry.term for log in logs):
+            members = entry.configuration or "none"
+            reason = f"entry {index} of term {entry.term} has the members {members}, but had {known or 'none'}"
+            raise Refused("Log Matching", reason)
+        assert entry.configuration is not None
+        self._changes[place] = entry.configuration
+
+
+def check_installed(
+    snapshot: msg.InstallSnapshot, before: Server, after: Server, reported: msg.TraceConfiguration | None
+) -> None:
+    """Raise Refused if a server takes other voters from a snapshot than the committed entries have."""
+    members = snapshot.configuration
+    # A server that has the last entry of a snapshot may only advance its commit index.
+    is_installed = before.log.term_at(snapshot.index) != snapshot.index_term and snapshot.index <= after.commit_index
+    if members is None or not is_installed or reported not in (None, members):
+        return
+    committed = after.configuration_at(after.log.last_change(snapshot.index))
+    if committed is not None and not members.has_voters_of(committed):
+        reason = f"it installs the members {members} at {snapshot.index}, but {committed} were committed there"
+        raise Refused("State Machine Safety", reason)
