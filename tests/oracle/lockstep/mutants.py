@@ -39,7 +39,7 @@ FOUND = {
     "match-goes-back": Found("HandleAcknowledgement", 590, 8, ""),
     "every-rejection-backs-up": Found("No Stop", 1070, 21, "No Stop"),
     "campaigning-leader-sends-heartbeats": Found("Timeout", 1112, 4, ""),
-    "change-while-pending": Found("HandleAppendEntries", 106, 6, "", spares=2),
+    "change-while-pending": Found("ChangeConfiguration", 1021, 7, "", spares=2),
     "change-before-own-commit": Found("ChangeConfiguration", 1979, 4, "", spares=2),
     "members-from-file": Found("BecomeLeader", 243, 11, "Leader Completeness", spares=2),
 }

@@ -16,7 +16,7 @@ from raftcheck.model import ModelError
 
 
 class Condition(NamedTuple):
-    """A condition of an action. `guard` is that of its refusals; `name` says what a step does that differs from it."""
+    """A condition of an action. `guard` is that of its refusals; `name` describes a step that differs from it."""
 
     name: str
     action: str
