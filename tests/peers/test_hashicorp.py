@@ -64,6 +64,6 @@ def test_a_vote_that_is_half_written_is_found(hashicorp_raft: Path, tmp_path: Pa
         judgement = judge_trace(trace, strict=True)
         if judgement.rejection:
             assert "receives RequestVote" in judgement.rejection.event
-            assert "the vote is none" in judgement.rejection.reason
+            assert "it keeps its vote for" in judgement.rejection.reason
             return
     pytest.fail("no recording shows it")

@@ -8,8 +8,13 @@ from tests.peers.java import adapter, unjudged, with_fault
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_fixed_members_break_no_promise(servers: int) -> None:
-    judgement = judge_lockstep(adapter("microraft", "--compact"), servers, 1200, seed=1, allow=["HandleRequestVote"])
+    judgement = judge_lockstep(adapter("microraft", "--compact"), servers, 1200, seed=1, allow=["repeat-vote"])
     assert judgement.is_accepted, str(judgement)
+
+
+def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
+    judgement = judge_lockstep(adapter("microraft", "--compact"), 3, 1200, seed=1, spares=2)
+    assert "commit-without-a-quorum" in [difference.condition for difference in judgement.unsafe], str(judgement)
 
 
 def test_a_fault_is_found() -> None:

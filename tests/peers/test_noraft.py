@@ -5,13 +5,19 @@ import pytest
 from raftcheck.oracle import judge_lockstep
 from tests.peers.native import crate, scripted, with_fault
 
-DIFFERENCES = ("ChangeConfiguration", "Restart")
+DIFFERENCES = ("change-before-an-own-commit", "change-before-the-last-is-committed", "longer-log-after-restart")
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-def test_it_differs_only_in_known_rules(servers: int) -> None:
+def test_it_differs_only_in_known_conditions(servers: int) -> None:
     judgement = judge_lockstep(crate("noraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
+
+
+def test_its_early_changes_are_not_allowed_by_their_action() -> None:
+    judgement = judge_lockstep(crate("noraft", "--compact"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
+    assert judgement.answer == "differs"
+    assert "unsafe: change-before-an-own-commit" in str(judgement).splitlines()[0]
 
 
 def test_an_injected_fault_is_rejected() -> None:

@@ -5,11 +5,11 @@ import pytest
 from raftcheck.oracle import judge_lockstep
 from tests.peers.native import crate, scripted, with_fault
 
-DIFFERENCES = ("ChangeConfiguration", "HandleAppendEntries")
+DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-def test_it_differs_only_in_known_rules(servers: int) -> None:
+def test_it_differs_only_in_known_conditions(servers: int) -> None:
     judgement = judge_lockstep(crate("openraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
 
