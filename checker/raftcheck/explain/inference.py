@@ -46,9 +46,7 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
         i, u, t = message.commit, message.commit_term, content
         sequence.take("LearnCommitted", ("told", (i, u, t)), i=i, u=u, t=t)
     if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
-        if sequence.now.leader:
-            commit(sequence, step, log)  # a leader that is removed steps down when that is committed
-        sequence.take("StepAside")  # without a message from a leader
+        step_aside(sequence, step, log)
     if step.state.role == "leader":
         act_as_leader(sequence, step, log)
     apply_reported(sequence, step, log)
@@ -109,6 +107,15 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
 
 
 # Actions without a message
+
+
+def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Become a follower without a message from a leader. A removed leader first appends or commits its removal."""
+    if sequence.now.leader and log.last > sequence.now.log.last:
+        act_as_leader(sequence, step, log)
+    elif sequence.now.leader:
+        commit(sequence, step, log)
+    sequence.take("StepAside")
 
 
 def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:

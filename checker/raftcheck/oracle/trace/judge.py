@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from raftcheck.explain import steps as msg
 from raftcheck.explain.actions import Actions, ActionSequence, Append, Refused
-from raftcheck.explain.inference import Content, check_sent, content_of, unexplained_counts
+from raftcheck.explain.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
 from raftcheck.explain.log import Log, LogEntry
 from raftcheck.explain.server import Server
 from raftcheck.model import ModelError
@@ -134,7 +134,7 @@ class StepJudge:
         log = self._log_after(known.log, step, content)
         sequence = ObservedStep(self._actions, step, known, log, partial(self._note, step))
         if step.event != "start":
-            sequence.infer(content)
+            infer_actions(sequence, step, content, log)
         elif before is not None:
             sequence.start_again()
         sequence.compare(self._properties.log_of_leader(step.state.term))

@@ -6,7 +6,7 @@ A false condition is reported, and the action is taken all the same. So the rest
 from msgspec.structs import replace
 
 from raftcheck.explain.actions import Actions, ActionSequence, Append, Differ, Refused
-from raftcheck.explain.inference import Content, apply_reported, infer_actions, unexplained_values
+from raftcheck.explain.inference import apply_reported, unexplained_values
 from raftcheck.explain.log import Log
 from raftcheck.explain.server import Server
 from raftcheck.explain.steps import TraceStep
@@ -25,17 +25,6 @@ class ObservedStep(ActionSequence):
         self._step = step
         self._before = before
         self._log = log
-
-    def infer(self, content: Content) -> None:
-        """Take the actions of a step that is not a start. `content` is that of the received message."""
-        step = self._step
-        state = step.state
-        steps_down = self.now.leader and state.role == "follower" and state.term == self.now.current_term
-        if steps_down and self._log.last > self.now.log.last:  # some leaders do so when they append their removal
-            infer_actions(self, replace(step, state=replace(state, role="leader")), content, self._log)
-            self.take("StepAside")
-        else:
-            infer_actions(self, step, content, self._log)
 
     def start_again(self) -> None:
         """Restart at the first index with the reported members. Later changes are applied when a step needs them."""

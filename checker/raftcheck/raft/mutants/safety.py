@@ -350,7 +350,7 @@ class SnapshotKeepsConflict(Raft):
     "Leader Completeness",
     Bounds(servers=3, terms=2, entries=0, changes=2),
     "redpanda #17675",
-    "HandleAppendEntries",
+    "ChangeConfiguration",
 )
 class ChangeWhilePending(Raft):
     """A leader removes a second voter before the removal of the first one is committed."""
