@@ -205,7 +205,7 @@ class Refinement:
             raise refusal
         for message in step.sends:
             check_sent(sequence, message)
-        check_commands(before.log.entries, received, after, sends)
+        check_commands(before, received, after, sends)
         if restarted:
             sequence.restart(restarted.commit_index, 0, first)
             state = msgspec.convert(trace.state_record(self._names, restarted), TraceState)
@@ -270,19 +270,21 @@ def entries_in_message(message: core.Message) -> tuple[int, core.Entries]:
 
 
 def check_commands(
-    known: core.Entries, received: core.Receive | None, after: core.ServerState, sends: tuple[core.Send, ...]
+    before: core.ServerState, received: core.Receive | None, after: core.ServerState, sends: tuple[core.Send, ...]
 ) -> None:
     """Check the commands of entries; the actions see only their terms.
 
     A server has each entry from its own log or from the message, unless it leads and has appended it. It sends
     only entries of its log. Raises Refused.
     """
+    known = before.log.entries
     log = after.log.entries
+    leads = after.role is LEADER or (before.role is LEADER and before.current_term == after.current_term)
     prev, entries = entries_in_message(received.message) if received else (0, ())
     given = dict(enumerate(entries, prev + 1))
     for index, entry in enumerate(log, 1):
         is_kept = index <= len(known) and known[index - 1] == entry
-        is_appended = index > len(known) and after.role is LEADER
+        is_appended = index > len(known) and leads
         if not (is_kept or is_appended or given.get(index) == entry):
             raise Refused("HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command")
     for sent in sends:
