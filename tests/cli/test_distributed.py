@@ -46,14 +46,15 @@ def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) ->
     (tmp_path / "dying.py").write_text(DYING)
     divided, whole = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path), result(*CHECK)
     assert (tmp_path / "dying.py.killed").exists()
-    assert (divided["verdict"], divided["cells"], divided["local_tuples"]) == ("holds", 2, whole["local_tuples"])
+    assert divided["verdict"] == "vacuous", "it is complete, but no step differs from Raft's"
+    assert (divided["cells"], divided["local_tuples"]) == (2, whole["local_tuples"])
 
 
 @pytest.mark.thorough
 def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     (tmp_path / "inner").mkdir()
     (tmp_path / "own.py").write_text("from inner.chosen import Rules")
-    for name, verdict in ((None, "holds"), ("half-rounded-down", "violated")):
+    for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
         text = f"from raftcheck.raft.rules import variant_named\nRules = variant_named({name!r})"
         (tmp_path / "inner" / "chosen.py").write_text(text)
         assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cells", folder=tmp_path)["verdict"] == verdict

@@ -222,6 +222,6 @@ def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:
 def test_every_safety_property_is_violated_by_some_mutant(claim: Property) -> None:
     """A property that nothing can violate checks nothing."""
     mutant = MUTANTS[VIOLATED_BY[claim.name]]
-    found = explore(raft_system(mutant.bounds, mutant.variant), [claim]).counterexample
+    found = explore_mutant(mutant, claim.name).counterexample
     assert found is not None
     assert found.violated == claim.name

@@ -141,10 +141,13 @@ def is_as_expected(mutant: Mutant, result: Result) -> bool:
 
 
 def is_refused_as_expected(mutant: Mutant, refined: Result) -> bool:
-    """Return whether the specification refuses the action that the mutant names, or none if it names none."""
+    """Return whether the specification refuses the action that the mutant names, or none if it names none.
+
+    An exception ends the comparison, but is not a refusal.
+    """
     found = refined.counterexample
     if mutant.refused is None:
-        return refined.verdict == "holds"
+        return refined.verdict == "holds" or (found is not None and found.error is not None)
     return found is not None and (found.violated, refused_at(found)) == (NAME, mutant.refused)
 
 

@@ -106,6 +106,7 @@ SUITE = (
         Bounds(entries=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates=S0_THEN_S1),
         ("An election is started for the leader",),
     ),
+    Exploration("late transfer", Bounds(servers=2, terms=3, entries=0, transfers=2)),
     Exploration("reads", Bounds(entries=0, reads=2, candidates=S0_THEN_S1)),
     Exploration("members", Bounds(entries=0, changes=2, candidates=S0_THEN_S1)),
     Exploration(

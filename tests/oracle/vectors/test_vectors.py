@@ -176,7 +176,11 @@ def test_every_known_bug_that_a_step_shows_is_shown_by_a_vector(
 ) -> None:
     harmful = {name for name, mutant in MUTANTS.items() if mutant.violates and not mutant.bounds.pre_vote}
     shown = {*selection.bugs, *with_snapshots.bugs, *with_members.bugs}
+    without_effect = {"campaigning-leader-sends-heartbeats", "read-locally-without-leader"}  # in Raft, so no vector
+    harmful -= {*without_effect, "stickiness-blocks-transfer"}  # no bounds here have both PreVote and a transfer
     assert harmful - shown == {
+        "learner-confirms-leader",  # MEMBERS has no reads
+        "learner-read-stays-at-leader",
         "change-before-own-commit",  # the model requests a change only when it is possible
         "learner-refuses-vote",  # it needs a second election, and MEMBERS has one term
     }
