@@ -64,6 +64,11 @@ SUITE = (
     # Only from four servers on, a candidate can have another's vote and still lose.
     Exploration("four servers", Bounds(servers=4, entries=0, candidates={2: 0}), ("An entry is committed everywhere",)),
     Exploration("five servers", Bounds(servers=5, terms=1, entries=0, candidates=S0_LEADS), also=(PROGRESS,)),
+    Exploration(
+        "nine servers",
+        Bounds(servers=9, terms=1, entries=0, candidates=S0_LEADS, cut=((0, 5), (0, 6), (0, 7), (0, 8))),
+        also=(PROGRESS,),
+    ),
     Exploration("availability", Bounds(servers=4, terms=1, entries=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
     Exploration("torn writes", Bounds(terms=1, entries=0, crashes=1, torn_steps=True)),
     Exploration("progress", Bounds(entries=0, candidates={2: 1}), also=(PROGRESS,)),
@@ -114,7 +119,6 @@ SUITE = (
         Bounds(entries=0, reads=1, crashes=1, forwarding=True, candidates=S0_THEN_S1),
         ("A linearizable read is answered", "A follower answers a linearizable read"),
     ),
-    Exploration("reads and snapshots", Bounds(entries=0, reads=1, compactions=1, candidates=S0_THEN_S1)),
     Exploration(
         "snapshots and crashes",
         Bounds(servers=2, crashes=1, torn_steps=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
@@ -135,6 +139,12 @@ SUITE = (
     Exploration(
         "a change is undone",
         Bounds(terms=3, entries=0, changes=1, spares=1, candidates=S0_LEADS, cut=((0, 1), (1, 3), (2, 3))),
+    ),
+    Exploration("reads and snapshots", Bounds(reads=1, compactions=1, candidates=S0_THEN_S1, cut=((0, 2),))),
+    Exploration(
+        "members and PreVote",
+        Bounds(servers=2, entries=0, changes=1, spares=1, pre_vote=True, quorum_timeouts=1, candidates=S0_THEN_S1),
+        also=(AVAILABILITY,),
     ),
     Exploration(
         "members and transfer",
