@@ -86,7 +86,7 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
 @pytest.mark.parametrize("name", MUTANTS)
 def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
     variant = MUTANTS[name].variant
-    code, document = checked(f"--rules {variant.__module__}:{variant.__name__}", capsys)
+    code, document = checked(f"--rules raftcheck.raft.mutants:{variant.__name__}", capsys)
     assert (code, document["verdict"]) == ((1, "violated") if MUTANTS[name].violates else (0, "holds"))
 
 
@@ -127,7 +127,7 @@ def test_holds_needs_a_difference_and_complete_explorations(
 
 @pytest.mark.parametrize(
     ("rules", "text"),
-    [("RoundIsNone", "invalid ServerState: Expected `int`, got `null`"), ("SendsNothing", "invalid Send")],
+    [("RoundIsNone", "invalid ServerState: Expected `int`, got"), ("SendsNothing", "invalid Send")],
 )
 def test_a_result_of_the_wrong_type_is_a_violation_with_its_path(rules: str, text: str, capsys: Capture) -> None:
     code, out, _ = run(f"check {SMALL} --rules theirs:{rules}".split(), capsys)

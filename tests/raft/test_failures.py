@@ -30,8 +30,15 @@ from raftcheck.raft.failures import (
     runs_with_changes,
 )
 from raftcheck.raft.failures_report import example_lines, verdict_of, wrong_cells
-from raftcheck.raft.mutants.progress import CommitScanStops, LearnerRefusesVote, PreVoteKeepsTerm, StaysWithDeadLeader
-from raftcheck.raft.mutants.safety import CountOldVotes, HalfRoundedDown, HalfRoundedUp
+from raftcheck.raft.mutants import (
+    CommitScanStops,
+    CountOldVotes,
+    HalfRoundedDown,
+    HalfRoundedUp,
+    LearnerRefusesVote,
+    PreVoteKeepsTerm,
+    StaysWithDeadLeader,
+)
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import (
     Apply,

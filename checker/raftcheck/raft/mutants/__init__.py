@@ -6,3 +6,11 @@ from raftcheck.raft.mutants.catalogue import MUTANTS, PROGRESS, Mutant, mutant_n
 from raftcheck.raft.mutants import safety, contract, progress, harmless  # noqa: F401  # isort: skip
 
 __all__ = ["MUTANTS", "PROGRESS", "Mutant", "mutant_named"]
+
+
+def __getattr__(name: str) -> type:
+    """Return the class of a mutant, so that `--rules raftcheck.raft.mutants:ForgetLog` needs no other module."""
+    for mutant in MUTANTS.values():
+        if mutant.variant.__name__ == name:
+            return mutant.variant
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
