@@ -93,7 +93,8 @@ def test_a_counter_has_the_sum_of_some_concurrent_additions(additions: list[tupl
             *ended,
             ClientEvent("ok", 9, "read", result=result),
         ]
-        assert judge_history(events, model="counter", consistency="invariants").is_accepted == (result in sums)
+        answers = ["reject"] if result not in sums else ["accept"] if result else ["accept", "undecided"]
+        assert judge_history(events, model="counter", consistency="invariants").answer in answers
 
 
 def test_the_result_of_a_cas_in_an_array_of_events_counts(tmp_path: Path) -> None:
@@ -211,3 +212,24 @@ def test_the_index_states_the_order(tmp_path: Path) -> None:
     path.write_text(write_then_read_nil("index", (0, 3, 1, 2)))
     with pytest.raises(UnreadableError, match="line 3: the :index goes back from 3 to 1"):
         judge_history(path)
+
+
+@pytest.mark.parametrize(
+    ("model", "write", "outcome", "seen", "answer"),
+    [
+        ("register", "write", "info", "nil", "undecided"),
+        ("register", "write", "fail", "nil", "undecided"),
+        ("register", "write", "info", "1", "accept"),
+        ("counter", "add", "info", "0", "undecided"),
+        ("counter", "add", "info", "1", "accept"),
+        ("set", "add", "fail", "#{}", "undecided"),
+    ],
+)
+def test_a_store_that_only_answers_reads_is_undecided(
+    model: str, write: str, outcome: str, seen: str, answer: str, tmp_path: Path
+) -> None:
+    events = [(process, kind, write, "1") for process in range(3) for kind in ("invoke", outcome)]
+    events += [(3, "invoke", "read", "nil"), (3, "ok", "read", seen)]
+    lines = ["{{:process {}, :type :{}, :f :{}, :value {}}}".format(*event) for event in events]
+    (tmp_path / "history.edn").write_text("\n".join(lines))
+    assert judge_history(tmp_path / "history.edn", model=model).answer == answer

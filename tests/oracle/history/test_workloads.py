@@ -142,7 +142,7 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
         is_allowed = is_linearizable(model, calls)
-    assert judgement.answer == (answer_without_violation(judgement.history) if is_allowed else "reject"), str(judgement)
+    assert judgement.answer == (answer_without_violation(judgement) if is_allowed else "reject"), str(judgement)
     return judgement.answer
 
 

@@ -16,6 +16,9 @@ StepCounter = Callable[[int], None]
 
 LINEARIZABLE, INVARIANTS = "linearizable", "invariants"
 
+MIN_LOST_WRITES = 3
+"""This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
+
 
 class Anomaly(NamedTuple):
     """Operations that contradict each other, with Jepsen's name for that. `cycle` has lines for the report."""
@@ -99,7 +102,15 @@ class Model:
         first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
         if last < first_write and any(call.invoked > last and call.completed is None for call in calls):
             return "operations began to fail or time out before a response showed the state after a write"
+        lost_writes = sum(call.completed is None and not self.is_read(call.operation, UNKNOWN) for call in calls)
+        if lost_writes >= MIN_LOST_WRITES and all(map(self.shows_no_write, answered)):
+            return "no write was acknowledged or seen"
         return ""
+
+    def shows_no_write(self, call: ClientCall) -> bool:
+        """Return whether a completed operation is a read that the initial state explains."""
+        is_read = self.is_read(call.operation, call.result)
+        return is_read and self.step(self.initial(), call.operation, call.result) is not None
 
     def observes(self, call: ClientCall) -> bool:
         """Return whether the outcome of a completed operation depends on the state."""
