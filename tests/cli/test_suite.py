@@ -1,6 +1,7 @@
 """`raftproof check` without bounds: the suite, its coverage, and its verdicts on rules that it does not know."""
 
 import json
+import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -44,6 +45,15 @@ class RoundIsNone(Raft):
 class SendsNothing(Raft):
     def send_append_or_snapshot(self, leader, follower):
         return Send(follower, None)
+
+class Loops(Raft):
+    def become_leader(self, state):
+        while True:
+            pass
+
+class AlsoChangesSnapshots(ServerZeroVotesOnlyOnce):
+    def installs_snapshot(self, state, snapshot):
+        return True
 
 class NeedsThree(Raft):
     def __init__(self, servers, *arguments, **options):
@@ -134,6 +144,17 @@ def test_a_result_of_the_wrong_type_is_a_violation_with_its_path(rules: str, tex
     assert (code, text in out) == (1, True), out
 
 
+def test_changed_code_that_never_ran_gets_a_warning(capsys: Capture) -> None:
+    _, document = checked(f"{SMALL} --rules theirs:AlsoChangesSnapshots", capsys)
+    assert document["verdict"] == "holds"
+    assert "AlsoChangesSnapshots.installs_snapshot" in document["warning"]
+
+
+def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> None:
+    code, document = checked("--rules theirs:Loops --max-seconds 2", capsys)
+    assert (code, document["limit"]) == (3, "max_seconds=2")
+
+
 def test_rules_that_refuse_a_cluster_get_one_line(capsys: Capture) -> None:
     code, _, err = run(["check", "--rules", "theirs:NeedsThree"], capsys)
     assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
@@ -154,3 +175,38 @@ def test_the_list_has_a_command_for_each_exploration(capsys: Capture) -> None:
     assert len(commands) == len(SUITE)
     _, document = checked(commands[0].removeprefix("raftproof check"), capsys)
     assert document["bounds"] == SUITE[0].bounds.to_dict()
+
+
+GAPS = """
+from msgspec.structs import replace
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import *
+
+class OnlyVoterConfirmsAtOnce(Raft):
+    def is_read_confirmed(self, state, read):
+        return len(self.configuration(state).voters) == 1 or super().is_read_confirmed(state, read)
+
+class DeposedLeaderAnswers(Raft):
+    def handle_check_quorum(self, state):
+        after, outputs = super().handle_check_quorum(state)
+        own = [read for read in state.pending_reads if read.origin == state.id]
+        return Step(after, (*outputs, *(ReadReady(read.request_id) for read in own)))
+
+class SnapshotReleasesReads(Raft):
+    def restored(self, state, snapshot):
+        reads = tuple(replace(read, read_index=0) for read in state.confirmed_reads)
+        return replace(super().restored(state, snapshot), confirmed_reads=reads)
+
+class LargeEntryIsNeverSent(Raft):
+    def entries_from(self, log, next_index, limit):
+        term, entries = super().entries_from(log, next_index, limit)
+        return term, () if entries and len(entries[0].command or b"") > self.max_append_bytes else entries
+"""
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", re.findall(r"class (\w+)", GAPS))
+def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, capsys: Capture) -> None:
+    Path("theirs.py").write_text(GAPS)
+    assert checked(f"--rules theirs:{name}", capsys)[1]["verdict"] == "violated"

@@ -88,6 +88,7 @@ SHORTEST = {
     "rejection-keeps-timer": 8,
     "campaigning-leader-sends-heartbeats": 4,
     "isolated-leader-stays": 4,
+    "old-term-confirms-read": 11,
     "unlimited-batch": 4,
     "reject-behind-snapshot": 10,
     "learner-read-stays-at-leader": 2,

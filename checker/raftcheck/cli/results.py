@@ -36,17 +36,18 @@ def report(
     more_fields: dict[str, Any] | None = None,
 ) -> None:
     """Save the counterexample, write the JSON document, and print the result. Without bounds, it is the suite's."""
+    coverage = None
     if isinstance(result, Result):
-        result = replace(result, unused=None)  # the coverage of the source says more
-        if any(each.name == DIFFERS and each.status == "missing" for each in result.properties):
-            result = replace(result, warning="no explored step differs from Raft's: the changed rules were not checked")
+        if result.complete and result.arcs:
+            coverage = coverage_of(result.arcs, variant_named(mutant), bounds)
+        # The coverage of the source says more than the unused inputs.
+        result = replace(result, unused=None, warning=unchecked_rules(result, coverage) or result.warning)
     found = result.counterexample
     document, saved = recorded_and_saved(found, bounds, mutant, save) if found and bounds else (None, None)
     fields = {**result_document(result, LABELS, document), "mutant": mutant, **(more_fields or {})}
     words = bounds.in_words() if bounds else "those of each exploration above (--list has them in full)"
     lines = [result_text(result, words + variant_text(mutant))]
-    if isinstance(result, Result) and result.complete and result.arcs:
-        coverage = coverage_of(result.arcs, variant_named(mutant), bounds)
+    if coverage:
         fields["coverage"] = coverage._asdict() | {"gaps": [gap._asdict() for gap in coverage.gaps]}
         lines += coverage_lines(coverage, "larger bounds, or none for the suite" if bounds else "larger bounds")
     write_json(fields, json)
@@ -59,6 +60,14 @@ def report(
         repeat = shlex.join(command) if saved else "give --save DIR for a file to replay"
         see = f"To see it: open {saved.with_suffix('.html')}\n" if saved else ""
         typer.echo(f"\n{counterexample_text(found, LABELS)}\n\n{see}To repeat it: {repeat}")
+
+
+def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
+    """Return a warning if the verdict says nothing about the changed rules, or about a part of them."""
+    if any(each.name == DIFFERS and each.status == "missing" for each in result.properties):
+        return "no explored step differs from Raft's: the changed rules were not checked"
+    own = dict.fromkeys(gap.rule for gap in (coverage.gaps if coverage else ()) if gap.is_own)
+    return f"changed code never ran, and was not checked, in {', '.join(own)}" if own else None
 
 
 def coverage_lines(coverage: Coverage, other_advice: str) -> Iterator[str]:

@@ -17,6 +17,7 @@ from raftcheck.model import ModelError
 from raftcheck.raft.coverage import DIFFERS
 from raftcheck.raft.suite import SUITE, Exploration
 from raftcheck.report import result_document
+from raftcheck.report.text import counted
 from raftcheck.tasks import WorkerLostError
 
 NAME_WIDTH = max(len(part.name) for part in SUITE)
@@ -48,7 +49,8 @@ def report_suite(
     results: dict[str, Result | None] = dict.fromkeys(part.name for part in suite)
     began = time.monotonic()
     stop = "out of memory, or its workers were killed"
-    typer.echo(f"Exploring {len(suite)} small clusters (* limits who is elected, or cuts links):", err=json == "-")
+    title = f"Exploring {counted(len(suite), 'small cluster')} (* limits who is elected, or cuts links):"
+    typer.echo(title, err=json == "-")
     try:
         for part, result in running:
             results[part.name] = result

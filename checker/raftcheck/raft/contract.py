@@ -67,7 +67,7 @@ def snapshots_match(call: CoreCall) -> Iterator[str]:
 
 
 def timer_follows_leader(call: CoreCall) -> Iterator[str]:
-    """A server resets its election timer when it hears its leader, votes or campaigns; not for others (Figure 2)."""
+    """A server resets its election timer when it hears its leader, votes or campaigns; not in vain (Figure 2)."""
     before = call.before.server
     after = call.after.server
     is_of_leader = isinstance(call.input, core.AppendEntries | core.InstallSnapshot)
@@ -132,6 +132,18 @@ def does_as_requested(call: CoreCall) -> Iterator[str]:
                 yield "it refuses a request that has an effect"
 
 
+def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
+    """Only a follower's answer in the leader's term counts for the reads of a heartbeat round (thesis 6.4)."""
+    before = call.before.server
+    after = call.after.server
+    is_answer = isinstance(call.input, core.AppendEntriesResponse) and call.input.term == after.current_term
+    known = dict(enumerate(before.acked_round)) if before.current_term == after.current_term else {}
+    for server, counted in enumerate(after.acked_round):
+        answered = call.input.read_round if is_answer and server == call.sender else 0
+        if server != after.id and counted > max(known.get(server, 0), answered):
+            yield f"it counts heartbeat round {counted} for s{server}, which has not answered it in this term"
+
+
 def messages_within_limits(call: CoreCall) -> Iterator[str]:
     """An AppendEntries has no more entries and bytes than allowed, except for a single large entry."""
     for request in call.sent(core.AppendEntries):
@@ -147,6 +159,7 @@ CLAUSES: dict[str, Clause] = {
     "Election Timer Follows the Leader": timer_follows_leader,
     "No Disruptive Election": no_disruption,
     "Does as Requested": does_as_requested,
+    "Only Current Answers Confirm Reads": reads_count_current_answers,
     "Messages Keep Their Limits": messages_within_limits,
 }
 

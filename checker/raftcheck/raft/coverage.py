@@ -50,6 +50,11 @@ class Gap(NamedTuple):
     is_whole_rule: bool
     options: str
 
+    @property
+    def is_own(self) -> bool:
+        """Whether the rule is a changed one; only these have the name of their class."""
+        return "." in self.rule
+
 
 class Coverage(NamedTuple):
     """Numbers of rules and statements, without `raise`, and the parts that never ran."""

@@ -6,6 +6,7 @@ Its first wrong step is enough, because each step is compared with the specifica
 `python -m benchmarks.mutation` measures how many bugs the suite finds.
 """
 
+import signal
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, replace
 from typing import NamedTuple
@@ -40,6 +41,11 @@ class Exploration(NamedTuple):
 
 MAX_STATES = 2_000_000
 """The default limit of one exploration: changed rules may have infinitely many states."""
+
+GRACE_S = 5
+"""A worker is interrupted this long after the limit of time."""
+
+MAX_ALARM_S = 10**8
 
 S0_LEADS = {1: 0}
 S0_THEN_S1 = {1: 0, 2: 1}
@@ -85,7 +91,10 @@ SUITE = (
         ),
     ),
     Exploration(
-        "new leader", Bounds(batch=1, candidates=S0_THEN_S1), ("A conflicting suffix is truncated",), also=(PROGRESS,)
+        "new leader",
+        Bounds(batch=1, batch_bytes=1, candidates=S0_THEN_S1),
+        ("A conflicting suffix is truncated",),
+        also=(PROGRESS,),
     ),
     Exploration("Figure 8", Bounds(terms=4, entries=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))),
     Exploration(
@@ -113,6 +122,13 @@ SUITE = (
     ),
     Exploration("late transfer", Bounds(servers=2, terms=3, entries=0, transfers=2)),
     Exploration("reads", Bounds(entries=0, reads=2, candidates=S0_THEN_S1)),
+    Exploration("reads of a deposed leader", Bounds(entries=0, reads=1, quorum_timeouts=1, candidates=S0_THEN_S1)),
+    Exploration("reads in two terms", Bounds(servers=2, entries=0, reads=2, quorum_timeouts=1)),
+    Exploration("reads of a removed leader", Bounds(servers=2, entries=0, changes=1, reads=1, forwarding=True)),
+    Exploration(
+        "reads behind a snapshot", Bounds(terms=1, reads=1, compactions=1, forwarding=True, candidates=S0_LEADS)
+    ),
+    Exploration("members from a snapshot", Bounds(servers=2, entries=0, changes=1, crashes=1, compactions=1)),
     Exploration("members", Bounds(entries=0, changes=2, candidates=S0_THEN_S1)),
     Exploration(
         "reads and crashes",
@@ -172,7 +188,12 @@ class SuiteTask(NamedTuple):
 
 
 def run_task(task: SuiteTask) -> Result:
-    return task.problem.explore((), **asdict(task.limits), workers=1)
+    seconds = task.limits.max_seconds
+    if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
+    result = task.problem.explore((), **asdict(task.limits), workers=1)
+    return replace(result, limit="max_seconds") if seconds is not None and result.limit == "interrupted" else result
 
 
 def run_suite(
@@ -207,7 +228,9 @@ def run_suite(
         return SuiteTask(position, problem, watch.remaining_limits())
 
     waiting = (task_at(position) for position in range(len(suite)) if position in awaited)
-    for task, result in tasks.completed(run_task, waiting, width):
+    for task, found in tasks.completed(run_task, waiting, width):
+        # A task has only the time that was left.
+        result = replace(found, limit=f"max_seconds={limits.max_seconds:g}") if found and lacks_time(found) else found
         if task.position in awaited:
             yield suite[task.position], result
         awaited.discard(task.position)

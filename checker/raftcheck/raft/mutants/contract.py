@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from raftcheck.raft.bounds import Bounds
-from raftcheck.raft.mutants.catalogue import OUTPUTS, mutant
+from raftcheck.raft.mutants.catalogue import OUTPUTS, READS, mutant
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 
@@ -74,6 +74,24 @@ class IsolatedLeaderStays(Raft):
 
     def handle_check_quorum(self, state: core.ServerState) -> core.Step:
         return core.Step(state)
+
+
+@mutant(
+    "Only Current Answers Confirm Reads",
+    Bounds(servers=2, terms=2, entries=0, reads=2, quorum_timeouts=1),
+    "thesis 6.4",
+    invisible=READS,
+)
+class OldTermConfirmsRead(Raft):
+    """A leader that is elected again counts the answers of its earlier term for a read."""
+
+    def handle_append_entries_response(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        is_old = response.term < state.current_term
+        if state.role is core.Role.LEADER and is_old and 0 < response.read_round <= state.read_round:
+            return core.Step(*self.confirm_reads(state, follower, response.read_round))
+        return super().handle_append_entries_response(state, follower, response)
 
 
 @mutant("Messages Keep Their Limits", Bounds(terms=1, entries=1, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
