@@ -30,7 +30,7 @@ thorough: $(VENV)/installed-dev
 	THOROUGH=1 KILLS=200 $(PYTEST)
 
 kubernetes: $(VENV)/installed-dev
-	$(BIN)/python -m tests.kubernetes
+	$(BIN)/python -m tests.system.kubernetes
 
 lint: $(VENV)/installed-dev
 	$(BIN)/ruff check .
@@ -39,7 +39,7 @@ lint: $(VENV)/installed-dev
 
 lint-pages:
 	npx --yes --package typescript@5 tsc --noEmit --strict --checkJs --target esnext \
-		checker/raftcheck/pages/static/*.js checker/raftcheck/pages/static/types.d.ts
+		checker/raftproof/report/web/static/*.js checker/raftproof/report/web/static/types.d.ts
 
 bench: $(VENV)/installed
 	$(BIN)/python -m benchmarks.explore $(BENCH)
@@ -49,7 +49,7 @@ docs: $(VENV)/installed-docs
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build
 
 proto: $(VENV)/installed-dev
-	$(BIN)/python -m pytest -q tests/etcd/test_messages.py --rewrite
+	$(BIN)/python -m pytest -q tests/impl/etcd/proto/test_generated.py --rewrite
 
 $(VENV)/python-is-new-enough:
 	@$(PYTHON) -c 'import sys; sys.version_info >= (3, 11) or sys.exit("raftproof needs Python 3.11 or newer; this is " + sys.version.split()[0] + ": run make PYTHON=python3.11")'

@@ -50,52 +50,52 @@ validation:
 nav:
   - Home: README.md
   - Tutorials:
-      - Check a cluster: check.md
-      - Step through a cluster: explorer.md
-      - Run a cluster: run.md
-      - Judge a history: judge.md
+      - Check a cluster: tutorials/check.md
+      - Step through a cluster: tutorials/explorer.md
+      - Run a cluster: tutorials/run.md
+      - Judge a history: tutorials/judge.md
   - How to:
-      - Model your protocol: protocols.md
-      - Simulate a large cluster: simulate.md
-      - Check larger bounds: large.md
-      - Count failures: failures.md
-      - Prove a quorum rule: quorums.md
-      - Test another Raft, step by step: lockstep.md
-      - Test another Raft with vectors: vectors.md
-      - Operate a cluster: operations.md
-      - Replace a failed server: replace.md
-      - Recover from a lost majority: recover.md
-      - Back up and restore: backup.md
-      - Kubernetes on raftproof: kubernetes.md
-      - Test servers under faults: torture.md
+      - Model your protocol: guides/protocols.md
+      - Simulate a large cluster: guides/simulate.md
+      - Check larger bounds: guides/large.md
+      - Count failures: guides/fault-tolerance.md
+      - Prove a quorum rule: guides/quorums.md
+      - Test another Raft, step by step: guides/lockstep.md
+      - Test another Raft with vectors: guides/vectors.md
+      - Operate a cluster: guides/operations.md
+      - Replace a failed server: guides/replace.md
+      - Recover from a lost majority: guides/recover.md
+      - Back up and restore: guides/backup.md
+      - Kubernetes on raftproof: guides/kubernetes.md
+      - Test servers under faults: guides/torture.md
   - Reference:
-      - Commands: commands.md
-      - What check checks: suite.md
-      - Python API: python.md
-      - Histories: histories.md
-      - Traces: traces.md
-      - Conditions: conditions.md
-      - Compatibility with etcd: compatibility.md
-      - The specification of Raft: specification.md
-      - Performance: performance.md
+      - Commands: reference/commands.md
+      - What check checks: reference/suite.md
+      - Python API: reference/python.md
+      - Histories: reference/histories.md
+      - Traces: reference/traces.md
+      - Conditions: reference/conditions.md
+      - Compatibility with etcd: reference/compatibility.md
+      - The specification of Raft: reference/specification.md
+      - Performance: reference/performance.md
   - Explanation:
-      - Four behaviours to know: stories.md
-      - Architecture: architecture.md
-      - How exploration works: exploration.md
-      - How the server works: server.md
-      - The proof: proof.md
-      - Claims: claims.md
+      - Four behaviours to know: design/stories.md
+      - Architecture: design/architecture.md
+      - How exploration works: design/exploration.md
+      - How the server works: design/server.md
+      - The proof: design/proof.md
+      - Claims: design/claims.md
       - Judged implementations:
-          - Results: peers.md
-          - dragonboat: peers/dragonboat.md
-          - openraft: peers/openraft.md
-          - noraft: peers/noraft.md
-          - simple-raft: peers/simple-raft.md
-          - little_raft: peers/little-raft.md
-          - MicroRaft: peers/microraft.md
-          - jgroups-raft: peers/jgroups-raft.md
-          - SOFAJRaft: peers/sofa-jraft.md
-          - liferaft: peers/liferaft.md
-          - gaggle: peers/gaggle.md
-          - raftos: peers/raftos.md
-      - Dependencies: dependencies.md
+          - Results: findings/README.md
+          - dragonboat: findings/dragonboat.md
+          - openraft: findings/openraft.md
+          - noraft: findings/noraft.md
+          - simple-raft: findings/simple-raft.md
+          - little_raft: findings/little-raft.md
+          - MicroRaft: findings/microraft.md
+          - jgroups-raft: findings/jgroups-raft.md
+          - SOFAJRaft: findings/sofa-jraft.md
+          - liferaft: findings/liferaft.md
+          - gaggle: findings/gaggle.md
+          - raftos: findings/raftos.md
+      - Dependencies: design/dependencies.md

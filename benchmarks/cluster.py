@@ -24,8 +24,8 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from tests.differential.systems import SYSTEMS, Member, cluster, post
-from tests.toolchains import go_program
+from tests.support.toolchains import go_program
+from tests.system.differential.systems import SYSTEMS, Member, cluster, post
 
 SOAK_ROUND_S = 5
 """Time in which --soak makes as many puts as there are keys."""

@@ -10,7 +10,7 @@ import time
 
 def seconds(workers: int) -> float:
     began = time.monotonic()
-    command = [sys.executable, "-m", "raftcheck.cli", "mutants", f"--ray=local:{workers}"]
+    command = [sys.executable, "-m", "raftproof", "mutants", f"--ray=local:{workers}"]
     subprocess.run(command, stdout=subprocess.DEVNULL, check=True)
     return time.monotonic() - began
 

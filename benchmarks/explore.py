@@ -22,12 +22,12 @@ from pathlib import Path
 
 from rich.console import Console
 from rich.table import Table
-from tests.systems.monoraft import monoraft
+from tests.support.models.monoraft import monoraft
 
-from raftcheck import Property, System, explore
-from raftcheck.explore import Mode
-from raftcheck.explore.limits import available_cores
-from raftcheck.raft import Bounds, raft_properties, raft_system
+from raftproof import Property, System, explore
+from raftproof.budget import available_cores
+from raftproof.engine import Mode
+from raftproof.raft import Bounds, raft_properties, raft_system
 
 ROOT = Path(__file__).parent.parent
 RUNS, SHORT_SECONDS = 3, 20.0
@@ -106,7 +106,7 @@ class Figures:
 
 def measure_here(model: Model, way: Way) -> Figures:
     """Explore once in this process. Raises AssertionError unless everything was explored, or as much as was wanted."""
-    import_module("raftcheck.explore.kernels.compiler")  # imports are not measured
+    import_module("raftproof.engine.jit.compiler")  # imports are not measured
     system, properties = model.build()
     result = explore(
         system, properties, mode=way.mode, workers=way.workers, symmetry=way.symmetry, max_states=way.max_states

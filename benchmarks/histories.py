@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
 
-from tests.toolchains import go_program
+from tests.support.toolchains import go_program
 
 MODULE = Path(__file__).parent / "porcupine"
 
@@ -31,7 +31,7 @@ def measure(command: Sequence[str | Path]) -> tuple[list[str], float]:
 def main() -> None:
     if shutil.which("go") is None:
         sys.exit("this benchmark needs Go, which is not installed")
-    programs = [str(go_program(MODULE, "porcupine"))], [sys.executable, "-m", "raftcheck.cli", "judge", "history"]
+    programs = [str(go_program(MODULE, "porcupine"))], [sys.executable, "-m", "raftproof", "judge", "history"]
     where = ["go", "list", "-m", "-f", "{{.Dir}}/test_data", "github.com/anishathalye/porcupine"]
     data = Path(subprocess.check_output(where, cwd=MODULE, text=True).strip())
     print("| histories | files | Porcupine | raftproof |\n|---|--:|--:|--:|")

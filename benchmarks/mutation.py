@@ -25,14 +25,14 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from raftcheck import Result, explore
-from raftcheck.explore.limits import available_cores
-from raftcheck.raft import Bounds, raft_system
-from raftcheck.raft.cells import RaftCheck
-from raftcheck.raft.process import RaftProcess
-from raftcheck.raft.rules import code_of
-from raftcheck.raft.suite import SUITE, Exploration
 from raftimpl.core import raft, types
+from raftproof import Result, explore
+from raftproof.budget import available_cores
+from raftproof.raft import Bounds, raft_system
+from raftproof.raft.partitions import RaftCheck
+from raftproof.raft.process import RaftProcess
+from raftproof.raft.rules import code_of
+from raftproof.raft.suite import SUITE, Exploration
 
 SURVIVORS = Path(__file__).with_name("mutation_survivors.toml")
 

@@ -18,7 +18,7 @@ from rich.console import Console
 from rich.table import Table
 
 from raftimpl.core.types import Entry, Persist
-from raftimpl.running.folder import Folder, Members
+from raftimpl.server.storage.data_dir import Folder, Members
 from raftimpl.store.requests import Member
 
 COMMAND = b"x" * 200

@@ -8,24 +8,24 @@ from typing import Any
 import typer
 from mkdocs.structure.files import File
 
-from raftcheck.cli.main import main, program
+from raftproof.cli.main import main, program
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
-STORY = re.compile(r"```sh\nraftproof (explore [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
-TEMPLATE = re.compile(r"\]\(\.\./(examples/[^)]+)\)")
+STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
+TEMPLATE = re.compile(r"\]\(\.\./\.\./(examples/[^)]+)\)")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
 
 
 def on_files(files: Any, config: Any) -> None:
     """Add the templates of adapters, as text files that a browser shows."""
-    for path in TEMPLATE.findall(Path(config.docs_dir, "lockstep.md").read_text(encoding="utf-8")):
+    for path in TEMPLATE.findall(Path(config.docs_dir, "guides/lockstep.md").read_text(encoding="utf-8")):
         files.append(File.generated(config, f"{path}.txt", abs_src_path=str(Path(config.docs_dir).parent / path)))
 
 
 def on_post_build(config: Any) -> None:
     """Execute the commands of stories.md, which write the embedded pages."""
-    for command, name in STORY.findall(Path(config.docs_dir, "stories.md").read_text(encoding="utf-8")):
-        if main([*shlex.split(command.replace("\\\n", "")), str(Path(config.site_dir, name))]):
+    for command, name in STORY.findall(Path(config.docs_dir, "design/stories.md").read_text(encoding="utf-8")):
+        if main([*shlex.split(command.replace("\\\n", "")), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
 
 
@@ -34,23 +34,23 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
     # The site has a switch for dark mode, which <picture> does not know.
     markdown = PICTURE.sub(r'<img src="\2#only-light"\3><img src="\1#only-dark"\3>', markdown)
     match page.file.src_uri:
-        case "commands.md":
+        case "reference/commands.md":
             return markdown + commands()
-        case "stories.md":
+        case "design/stories.md":
             page.meta["hide"] = ["navigation", "toc"]
             return STORY.sub(lambda found: f"{FRAME.format(found[2])}\n\n{found[0].partition('```text')[0]}", markdown)
-        case "lockstep.md":
-            return TEMPLATE.sub(r"](\1.txt)", markdown)
-        case "claims.md":
+        case "guides/lockstep.md":
+            return TEMPLATE.sub(r"](../\1.txt)", markdown)
+        case "design/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
-        case "python.md":
-            return re.sub(r"^- `(raftcheck\.[\w.]+)`$", lambda found: api(found[1]), markdown, flags=re.MULTILINE)
+        case "reference/python.md":
+            return re.sub(r"^- `(raftproof\.[\w.]+)`$", lambda found: api(found[1]), markdown, flags=re.MULTILINE)
     return markdown
 
 
 def api(name: str) -> str:
     """Return the directive that shows the documentation of a name; of plain records also their fields."""
-    fields = name.removeprefix("raftcheck.") in ("Deliver", "Send", "Step")
+    fields = name.removeprefix("raftproof.") in ("Deliver", "Send", "Step")
     return f"\n::: {name}\n    options: {{show_if_no_docstring: {str(fields).lower()}}}\n"
 
 

@@ -9,8 +9,8 @@ With two servers and two clients, Stateright's example has 544 states.
 import sys
 from typing import NamedTuple
 
-from raftcheck import DEFER, Network, Send, Step, System, describe, explore
-from raftcheck.linearizability import Client, RecordCalls, Register, Request, answered, linearizable
+from raftproof import DEFER, Network, Send, Step, System, describe, explore
+from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 
 class State(NamedTuple):

@@ -9,8 +9,8 @@ detected. With --wrong, the head does not repeat its writes after the failure. T
 import sys
 from typing import NamedTuple
 
-from raftcheck import Deliver, Network, Send, Step, System, describe, eventually, explore
-from raftcheck.linearizability import Client, RecordCalls, Register, Request, answered, linearizable
+from raftproof import Deliver, Network, Send, Step, System, describe, eventually, explore
+from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 HEAD, MIDDLE, TAIL = range(3)
 

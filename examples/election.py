@@ -12,9 +12,9 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from raftcheck import FORBID, Deliver, Network, Send, Step, System, describe, eventually, explore
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof import FORBID, Deliver, Network, Send, Step, System, describe, eventually, explore
 
 SERVERS = 3
 

@@ -9,7 +9,7 @@ With --wrong, the storage does not check the tokens, and an update is lost.
 import sys
 from dataclasses import dataclass
 
-from raftcheck import DEFER, Deliver, Network, Send, Step, System, always, describe, explore, leads_to, sometimes
+from raftproof import DEFER, Deliver, Network, Send, Step, System, always, describe, explore, leads_to, sometimes
 
 LOCK, STORAGE = 0, 1
 

@@ -9,8 +9,8 @@ Stateright's example, which has 16,668 states for two clients, and 1,194,428 for
 import sys
 from typing import NamedTuple
 
-from raftcheck import DEFER, Network, Send, Step, System, describe, explore
-from raftcheck.linearizability import Client, RecordCalls, Register, Request, answered, linearizable
+from raftproof import DEFER, Network, Send, Step, System, describe, explore
+from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 SERVERS, QUORUM = 3, 2
 

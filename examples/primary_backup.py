@@ -8,8 +8,8 @@ With --wrong, the primary answers reads without asking the backup. It may have b
 import sys
 from typing import NamedTuple
 
-from raftcheck import DEFER, Network, Send, Step, System, describe, explore
-from raftcheck.linearizability import Client, RecordCalls, Register, Request, answered, linearizable
+from raftproof import DEFER, Network, Send, Step, System, describe, explore
+from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 
 class View(NamedTuple):

@@ -7,7 +7,7 @@ TLC and Stateright count 288 states for three resource managers, and 8,832 for f
 
 from typing import NamedTuple
 
-from raftcheck import Deliver, Send, Step, System, always, describe, explore, sometimes
+from raftproof import Deliver, Send, Step, System, always, describe, explore, sometimes
 
 
 class Transaction(NamedTuple):

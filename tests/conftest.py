@@ -17,7 +17,7 @@ settings.register_profile(
 settings.register_profile("thorough", parent=settings.get_profile("default"), max_examples=2000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
 
-collect_ignore = [] if THOROUGH else ["abuse", "differential", "kubernetes", "peers"]
+collect_ignore = [] if THOROUGH else ["system/abuse", "system/differential", "system/kubernetes", "peers"]
 """Tests of many servers, real etcd and other implementations. `pytest tests/peers` runs them all the same."""
 
 # Most systems of the tests are so small that they would never reach the machine code.

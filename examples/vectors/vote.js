@@ -2,7 +2,7 @@
 //
 //     raftproof vectors | node examples/vectors/vote.js
 //
-// docs/vectors.md describes the format. Only the vectors about RequestVote are of use here; the others are passed over.
+// docs/guides/vectors.md describes the format. Only the vectors about RequestVote are of use here; the others are passed over.
 
 "use strict";
 

@@ -1,4 +1,4 @@
-"""Steps of servers as JSON, in the trace format of the oracle (docs/traces.md).
+"""Steps of servers as JSON, in the trace format of the oracle (docs/reference/traces.md).
 
 A message is recorded with its sender, receiver and content, so both servers record it alike.
 """

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from examples import paxos
 
-import raftcheck
+import raftproof
 from tests.conftest import ROOT
 
 EXAMPLES = {
@@ -30,7 +30,7 @@ MODES = pytest.mark.parametrize("mode", ["exact", pytest.param("reference", mark
 def run(mode: Any, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
     def output_of(name: str, *arguments: str) -> str:
         monkeypatch.setattr(sys, "argv", [name, *arguments])
-        monkeypatch.setattr(raftcheck, "explore", partial(raftcheck.explore, mode=mode))
+        monkeypatch.setattr(raftproof, "explore", partial(raftproof.explore, mode=mode))
         runpy.run_path(str(ROOT / "examples" / f"{name}.py"), run_name="__main__")
         return capsys.readouterr().out
 
@@ -53,12 +53,12 @@ def test_its_wrong_variant_is_refuted(name: str, run: Callable[..., str]) -> Non
 
 @pytest.mark.thorough
 def test_paxos_with_three_clients_has_the_states_of_stateright() -> None:
-    result = raftcheck.explore(paxos.paxos(3), paxos.PROPERTIES)
+    result = raftproof.engine(paxos.paxos(3), paxos.PROPERTIES)
     assert (result.verdict, result.states) == ("holds", 1_194_428)
 
 
 def test_every_example_is_short_and_in_the_guide() -> None:
-    guide = (ROOT / "docs" / "protocols.md").read_text(encoding="utf-8")
+    guide = (ROOT / "docs/guides/protocols.md").read_text(encoding="utf-8")
     for path in (ROOT / "examples").glob("*.py"):
         assert len(path.read_text(encoding="utf-8").splitlines()) <= 100
         assert f"| `{path.name}` | {EXAMPLES[path.stem][0]:,} |" in guide

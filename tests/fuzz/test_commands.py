@@ -19,8 +19,8 @@ from raftimpl.store.requests import (
     SortTarget,
     Txn,
 )
-from tests.fuzz.numbers import with_extreme_numbers
-from tests.fuzz.reader import fuzz
+from tests.support.extreme_numbers import with_extreme_numbers
+from tests.support.fuzzing import fuzz
 
 BEFORE = encode_batch(Batch(0, 1, 1, (LeaseGrant(1, 60), Put(b"a", b"1", 1), Put(b"b"), Put(b"a", b"2"), Compact(3))))
 EQUAL = CompareResult.EQUAL

@@ -1,7 +1,7 @@
 """Files that `serve --config-file` reads."""
 
-from raftimpl.running.configuration import ConfigurationError, configuration_of, options_in, options_of
-from tests.fuzz.reader import fuzz
+from raftimpl.server.config.options import ConfigurationError, configuration_of, options_in, options_of
+from tests.support.fuzzing import fuzz
 
 SAMPLES = (
     b"""name: s1

@@ -2,14 +2,14 @@
 
 from pathlib import Path
 
-from raftcheck.torture.simulated.file_system import PowerSystem
 from raftimpl.core.types import Entry, Persist, Snapshot
-from raftimpl.running.files import Files
-from raftimpl.running.folder import Folder
-from raftimpl.running.interfaces import DiskError
-from raftimpl.running.snapshots import Snapshots
-from tests.fuzz.reader import fuzz
-from tests.running import folders
+from raftimpl.server.interfaces import DiskError
+from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.files import Files
+from raftimpl.server.storage.snapshots import Snapshots
+from raftproof.torture.simulated.file_system import PowerSystem
+from tests.impl.server.storage import folders
+from tests.support.fuzzing import fuzz
 
 PATH = Path("/data")
 

@@ -3,13 +3,13 @@
 import asyncio
 from typing import Any
 
-from raftimpl.etcd import rpc_pb2 as rpc
-from raftimpl.etcd.gateway import text_of
-from raftimpl.etcd.gojson import NotAMessageError, all_from_json
-from raftimpl.etcd.http_server import HttpConnection, Request, Response
+from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.wire.gateway import text_of
+from raftimpl.etcd.wire.http_server import HttpConnection, Request, Response
+from raftimpl.etcd.wire.json_codec import NotAMessageError, all_from_json
 from raftimpl.http2.budgets import SharedBudgets
 from raftimpl.store.errors import RequestError
-from tests.fuzz.reader import fuzz
+from tests.support.fuzzing import fuzz
 
 MESSAGES = {
     rpc.RangeRequest: b'{"key":"YQ==","range_end":[98,0],"limit":"5","sort_order":"ASCEND","sortTarget":1,"x":true}',

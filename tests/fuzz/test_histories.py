@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from raftcheck.oracle import UnreadableError, judge_history
+from raftproof.conformance import UnreadableError, judge_history
 from tests.conftest import ROOT
-from tests.fuzz.reader import fuzz
+from tests.support.fuzzing import fuzz
 
 HISTORIES = ROOT / "tests" / "data" / "histories"
 ENDINGS = {"jepsen": ".log", "porcupine": ".txt", "edn": ".edn", "json": ".jsonl"}

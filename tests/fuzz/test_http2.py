@@ -2,10 +2,10 @@
 
 import asyncio
 
-from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.api import ApiServer
-from raftimpl.etcd.grpc_calls import MessageReader
+from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import CallKind, Method
+from raftimpl.etcd.wire.grpc_calls import MessageReader
 from raftimpl.http2 import budgets
 from raftimpl.http2 import frames as h2
 from raftimpl.http2.budgets import BudgetExceededError
@@ -13,9 +13,9 @@ from raftimpl.http2.frames import Setting, frame, settings, window_update
 from raftimpl.http2.headers import HeaderDecoder, HeaderError
 from raftimpl.http2.transport import Http2Connection
 from raftimpl.store.errors import RequestError
-from tests.etcd.local_backend import LocalBackend
-from tests.etcd.test_front import GET, START, FakeTransport, call, request
-from tests.fuzz.reader import fuzz
+from tests.impl.etcd.local_backend import LocalBackend
+from tests.impl.etcd.wire.test_client_port import GET, START, FakeTransport, call, request
+from tests.support.fuzzing import fuzz
 
 PUT = call(1, b"KV/Put", rpc.PutRequest(key=b"a", value=bytes(100)))
 WATCH = rpc.WatchRequest(create_request=rpc.WatchCreateRequest(key=b"a"))

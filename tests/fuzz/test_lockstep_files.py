@@ -6,13 +6,13 @@ from typing import Any
 
 import msgspec
 
-from raftcheck.oracle import UnreadableError
-from raftcheck.oracle.lockstep import schedules
-from raftcheck.oracle.lockstep.api import LockstepPlan, judge_peer, replay_peer
-from raftcheck.oracle.lockstep.protocol import AdapterError, StoppedError
-from raftcheck.oracle.lockstep.reference_peer import ReferencePeer
-from raftcheck.raft import MUTANTS
-from tests.fuzz.reader import fuzz
+from raftproof.conformance import UnreadableError
+from raftproof.conformance.lockstep import schedules
+from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer, replay_peer
+from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
+from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.raft import MUTANTS
+from tests.support.fuzzing import fuzz
 
 PLAN = LockstepPlan(2, steps=40, seed=1, shorten_requests=100)
 

@@ -4,10 +4,10 @@ from collections.abc import Callable
 
 import pytest
 
-from raftcheck.cli import options
-from raftcheck.model import ModelError
-from raftcheck.prove.quorum.rule_text import RuleText
-from tests.fuzz.reader import fuzz
+from raftproof.cli import options
+from raftproof.model import ModelError
+from raftproof.prove.quorum.rule_text import RuleText
+from tests.support.fuzzing import fuzz
 
 
 def evaluated(text: str) -> None:

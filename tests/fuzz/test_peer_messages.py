@@ -27,18 +27,18 @@ from raftimpl.core.types import (
     Snapshot,
     TimeoutNow,
 )
-from raftimpl.running.dialer import Dialer
-from raftimpl.running.folder import Members
-from raftimpl.running.peer_protocol import VERSION, ClockedMessage, Handshake, decode_message
-from raftimpl.running.transport import TcpTransport
+from raftimpl.server.storage.data_dir import Members
+from raftimpl.server.transport.dialer import Dialer
+from raftimpl.server.transport.protocol import VERSION, ClockedMessage, Handshake, decode_message
+from raftimpl.server.transport.tcp import TcpTransport
 from raftimpl.store.machine import Batch, Machine, encode_batch
 from raftimpl.store.requests import Member, Put
 from tests.conftest import cases
-from tests.fuzz.numbers import EXTREMES, with_extreme_numbers
-from tests.fuzz.reader import FUZZ_SECONDS, fuzz
-from tests.running.cluster import Nodes, in_virtual_time, nodes
-from tests.running.folders import roster_of
-from tests.running.test_transport import snapshot_of
+from tests.impl.server.node.cluster import Nodes, in_virtual_time, nodes
+from tests.impl.server.storage.folders import roster_of
+from tests.impl.server.transport.test_tcp import snapshot_of
+from tests.support.extreme_numbers import EXTREMES, with_extreme_numbers
+from tests.support.fuzzing import FUZZ_SECONDS, fuzz
 
 T = TypeVar("T")
 

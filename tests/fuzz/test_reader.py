@@ -4,33 +4,33 @@ import json
 
 import pytest
 
-from tests.fuzz import reader
+from tests.support import fuzzing
 
 SAMPLES = [b'{"a": [1, 2]}']
 
 
 def test_documented_refusals_pass() -> None:
-    reader.fuzz(json.loads, SAMPLES, (ValueError, RecursionError))
+    fuzzing.fuzz(json.loads, SAMPLES, (ValueError, RecursionError))
 
 
 def test_other_exceptions_fail() -> None:
     with pytest.raises(json.JSONDecodeError):
-        reader.fuzz(json.loads, SAMPLES, (KeyError,))
+        fuzzing.fuzz(json.loads, SAMPLES, (KeyError,))
 
 
 def test_an_endless_reader_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reader, "MAX_CPU_S", 0.05)
+    monkeypatch.setattr(fuzzing, "MAX_CPU_S", 0.05)
 
     def read(data: bytes) -> None:
         while data not in SAMPLES:
             pass
 
     with pytest.raises(TimeoutError):
-        reader.fuzz(read, SAMPLES, ())
+        fuzzing.fuzz(read, SAMPLES, ())
 
 
 def test_a_reader_that_keeps_everything_fails(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(reader, "MAX_GROWTH_BYTES", 2**20)
+    monkeypatch.setattr(fuzzing, "MAX_GROWTH_BYTES", 2**20)
     kept = []
     with pytest.raises(AssertionError):
-        reader.fuzz(lambda data: kept.append(b"x" * 2**22), SAMPLES, ())
+        fuzzing.fuzz(lambda data: kept.append(b"x" * 2**22), SAMPLES, ())

@@ -2,10 +2,10 @@
 
 from pathlib import Path
 
-from raftcheck.cli.main import main
-from raftcheck.model import ModelError
-from raftcheck.raft import counterexample
-from tests.fuzz.reader import fuzz
+from raftproof.cli.main import main
+from raftproof.model import ModelError
+from raftproof.report import counterexample_file
+from tests.support.fuzzing import fuzz
 
 
 def test_saved_behaviours(tmp_path: Path) -> None:
@@ -15,7 +15,7 @@ def test_saved_behaviours(tmp_path: Path) -> None:
 
     def read(content: bytes) -> None:
         file.write_bytes(content)
-        counterexample.replay(counterexample.load(file))
+        counterexample_file.replay(counterexample_file.load(file))
 
     samples = [path.read_bytes() for path in tmp_path.glob("*.json") if not path.name.endswith(".itf.json")]
     assert samples

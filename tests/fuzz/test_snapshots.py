@@ -4,13 +4,13 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.running.snapshots import snapshot_name
-from raftimpl.running.snapshotter import load_machine
+from raftimpl.server.node.snapshotter import load_machine
+from raftimpl.server.storage.snapshots import snapshot_name
 from raftimpl.store.machine import Batch, Machine, encode_batch, from_snapshot
 from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put, Range, RangeResponse, Txn
 from raftimpl.store.snapshots import LENGTH_BYTES
-from tests.fuzz.numbers import with_extreme_numbers
-from tests.fuzz.reader import fuzz
+from tests.support.extreme_numbers import with_extreme_numbers
+from tests.support.fuzzing import fuzz
 
 HISTORY = (
     (LeaseGrant(1, 60), LeaseGrant(-(2**63), 60)),

@@ -7,13 +7,13 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftcheck.oracle import UnreadableError, judge_trace
-from raftcheck.oracle.lockstep.api import LockstepPlan, drive
-from raftcheck.oracle.lockstep.reference_peer import ReferencePeer
-from raftcheck.oracle.trace.api import FormatName
+from raftproof.conformance import UnreadableError, judge_trace
+from raftproof.conformance.lockstep.api import LockstepPlan, drive
+from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.trace.api import FormatName
 from tests.conftest import ROOT, THOROUGH
-from tests.fuzz.numbers import changed_values
-from tests.fuzz.reader import fuzz
+from tests.support.extreme_numbers import changed_values
+from tests.support.fuzzing import fuzz
 
 CASES = ROOT / "tests" / "data" / "traces" / "cases"
 ETCD = ("00-base", "02-vote-forgotten-after-2nd-crash", "03b-restart-keeps-votes", "06d-term1-without-election")

@@ -4,21 +4,21 @@ from contextlib import suppress
 from functools import partial
 from random import Random
 
-from raftcheck.torture.simulated.file_system import PowerSystem
 from raftimpl.core.types import DurableState
-from raftimpl.running.files import Files
-from raftimpl.running.interfaces import DiskError
-from raftimpl.running.wal import (
+from raftimpl.server.interfaces import DiskError
+from raftimpl.server.storage.files import Files
+from raftimpl.server.storage.wal import (
     RECORD_HEADER_BYTES,
     RecordKind,
     WriteAheadLog,
     encode_record,
     record_at,
 )
-from tests.fuzz.numbers import with_extreme_numbers
-from tests.fuzz.reader import fuzz
-from tests.running.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
-from tests.running.writes import some_writes
+from raftproof.torture.simulated.file_system import PowerSystem
+from tests.impl.server.storage.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
+from tests.impl.server.storage.writes import some_writes
+from tests.support.extreme_numbers import with_extreme_numbers
+from tests.support.fuzzing import fuzz
 
 SEGMENT = str(FOLDER / "0001.wal")
 

@@ -1,4 +1,4 @@
-"""Traces of the implementation are what docs/traces.md says."""
+"""Traces of the implementation are what docs/reference/traces.md says."""
 
 import json
 from pathlib import Path
@@ -9,10 +9,6 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftcheck.cli.main import main
-from raftcheck.explain import steps
-from raftcheck.explain.steps import Message
-from raftcheck.oracle import judge_trace
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import (
     AppendEntries,
@@ -32,7 +28,11 @@ from raftimpl.core.types import (
     ServerState,
 )
 from raftimpl.trace import known_of_torn_step, message_record, start_record, step_record, text_of
-from tests.impl.strategies import MESSAGES
+from raftproof.cli.main import main
+from raftproof.conformance import judge_trace
+from raftproof.refinement import steps
+from raftproof.refinement.steps import Message
+from tests.impl.core.strategies import MESSAGES
 
 NAMES = ["a", "b", "c"]
 CLUSTER = Raft(3)

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.toolchains import go_program, rust_program
+from tests.support.toolchains import go_program, rust_program
 
 PEERS = Path(__file__).parent
 

@@ -10,9 +10,9 @@ from typing import Any
 
 import msgspec
 
-from raftcheck.explain.steps import Message, TracedEntry, TraceHeader, TraceState, TraceStep
-from raftcheck.oracle.judgement import Rejection
-from raftcheck.oracle.trace.judge import StepJudge
+from raftproof.conformance.trace.validator import StepJudge
+from raftproof.judgement import Rejection
+from raftproof.refinement.steps import Message, TracedEntry, TraceHeader, TraceState, TraceStep
 
 
 class Beginning(msgspec.Struct, forbid_unknown_fields=True):

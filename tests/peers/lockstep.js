@@ -1,4 +1,4 @@
-// The lockstep protocol (docs/lockstep.md) for libraries in JavaScript that cannot restart a server.
+// The lockstep protocol (docs/guides/lockstep.md) for libraries in JavaScript that cannot restart a server.
 // Load this module before the library: it replaces the timers.
 "use strict";
 

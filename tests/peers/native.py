@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.toolchains import rust_program
+from tests.support.toolchains import rust_program
 
 PEERS = Path(__file__).parent
 

@@ -4,7 +4,7 @@ FOLDER is where some version of PySyncObj is installed (`pip install --target FO
 Its servers run here without sockets, threads and real time: each has a clock of its own, which goes on only if a
 timeout or a heartbeat is asked for, and a transport that hands its messages to the adapter.
 
-How its words are put into those of docs/traces.md:
+How its words are put into those of docs/reference/traces.md:
 
 - Its log begins with an entry at index 1 of term 0 that all servers have from the start: that is the place before the
   first entry. So all indexes are shown less one.

@@ -5,7 +5,7 @@ import sys
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 
-from raftcheck.explain.steps import TraceStep
+from raftproof.refinement.steps import TraceStep
 from tests.peers import faulty
 from tests.peers.driving import Driven, driven
 

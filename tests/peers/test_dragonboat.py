@@ -1,10 +1,10 @@
-"""dragonboat, judged: docs/peers/dragonboat.md."""
+"""dragonboat, judged: docs/findings/dragonboat.md."""
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.native import PEERS, scripted, with_fault
-from tests.toolchains import go_program
+from tests.support.toolchains import go_program
 
 
 def dragonboat(*options: str) -> list[str]:

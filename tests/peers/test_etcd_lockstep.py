@@ -12,9 +12,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftcheck.cli.main import main
-from raftcheck.explain.steps import TraceHeader, TraceStep
-from raftcheck.oracle import judge_lockstep
+from raftproof.cli.main import main
+from raftproof.conformance import judge_lockstep
+from raftproof.refinement.steps import TraceHeader, TraceStep
 from tests.peers.faults import ETCD_FAULTS
 
 OPTIONS = {"plain": (), "PreVote": ("-pre-vote",), "CheckQuorum": ("-check-quorum",), "small": ("-message-size", "0")}

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from raftcheck.oracle import judge_trace
+from raftproof.conformance import judge_trace
 from tests.conftest import ROOT
 from tests.peers.faults import ETCD_FAULTS
 

@@ -1,13 +1,13 @@
-"""gaggle: the verdict, and each finding of docs/peers/gaggle.md without the judge."""
+"""gaggle: the verdict, and each finding of docs/findings/gaggle.md without the judge."""
 
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.scripted import UnjudgedCluster, is_deterministic, is_one_write_accepted, unjudged
-from tests.toolchains import node_command
+from tests.support.toolchains import node_command
 
 
 @pytest.fixture(scope="module")

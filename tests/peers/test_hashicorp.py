@@ -7,8 +7,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftcheck.explain.steps import TraceHeader, TraceStep
-from raftcheck.oracle import judge_trace
+from raftproof.conformance import judge_trace
+from raftproof.refinement.steps import TraceHeader, TraceStep
 
 MAX_WAIT_S = 60
 """Seconds for a recording of a few."""

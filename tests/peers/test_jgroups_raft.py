@@ -1,4 +1,4 @@
-"""jgroups-raft, judged. docs/peers/jgroups-raft.md explains the findings.
+"""jgroups-raft, judged. docs/findings/jgroups-raft.md explains the findings.
 
 The schedules without the judge lose messages only at partitions, and the library starts its elections after new views.
 """
@@ -8,8 +8,8 @@ from contextlib import closing
 
 import pytest
 
-from raftcheck.oracle.lockstep.adapter import Adapter
-from raftcheck.oracle.lockstep.api import LockstepPlan, drive
+from raftproof.conformance.lockstep.adapter import Adapter
+from raftproof.conformance.lockstep.api import LockstepPlan, drive
 from tests.peers.java import UnjudgedCluster, adapter, unjudged, with_fault
 
 

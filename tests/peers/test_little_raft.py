@@ -1,6 +1,6 @@
-"""little_raft, judged: docs/peers/little-raft.md."""
+"""little_raft, judged: docs/findings/little-raft.md."""
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.native import crate, scripted, with_fault
 
 

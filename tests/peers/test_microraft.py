@@ -1,8 +1,8 @@
-"""MicroRaft, judged. docs/peers/microraft.md explains the findings."""
+"""MicroRaft, judged. docs/findings/microraft.md explains the findings."""
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.java import adapter, unjudged, with_fault
 
 

@@ -1,8 +1,8 @@
-"""noraft, judged: docs/peers/noraft.md."""
+"""noraft, judged: docs/findings/noraft.md."""
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.native import crate, scripted, with_fault
 
 DIFFERENCES = ("change-before-an-own-commit", "change-before-the-last-is-committed", "longer-log-after-restart")

@@ -1,8 +1,8 @@
-"""openraft, judged: docs/peers/openraft.md."""
+"""openraft, judged: docs/findings/openraft.md."""
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.native import crate, scripted, with_fault
 
 DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")

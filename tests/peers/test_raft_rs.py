@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from raftcheck.cli.main import main
-from raftcheck.oracle import judge_lockstep
+from raftproof.cli.main import main
+from raftproof.conformance import judge_lockstep
 from tests.conftest import ROOT
 from tests.peers.driving import driven
 from tests.peers.faulty import FAULTS

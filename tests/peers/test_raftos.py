@@ -1,13 +1,13 @@
-"""raftos: the verdict, and each finding of docs/peers/raftos.md without the judge."""
+"""raftos: the verdict, and each finding of docs/findings/raftos.md without the judge."""
 
 from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.scripted import is_deterministic, is_one_write_accepted, unjudged
-from tests.toolchains import python_command
+from tests.support.toolchains import python_command
 
 
 @pytest.fixture(scope="module")

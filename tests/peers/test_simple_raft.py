@@ -1,8 +1,8 @@
-"""simple-raft, judged: docs/peers/simple-raft.md."""
+"""simple-raft, judged: docs/findings/simple-raft.md."""
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.native import crate, scripted, with_fault
 
 

@@ -1,8 +1,8 @@
-"""SOFAJRaft, judged. docs/peers/sofa-jraft.md explains the findings."""
+"""SOFAJRaft, judged. docs/findings/sofa-jraft.md explains the findings."""
 
 import pytest
 
-from raftcheck.oracle import judge_lockstep
+from raftproof.conformance import judge_lockstep
 from tests.peers.java import adapter, unjudged, with_fault
 
 

@@ -8,18 +8,24 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftcheck.prove.safety.executions import ActionStep, GuardError, Run, usual_operation
-from raftcheck.prove.safety.finite import state_claims
-from raftspec.concrete import Concrete, Entry, Members, cluster
+from raftproof.prove.safety.executions import ActionStep, GuardError, Run, usual_operation
+from raftproof.prove.safety.finite import state_claims
 from raftspec.logic import Specification
+from raftspec.logic.evaluator import Concrete, Entry, Members, cluster
 from raftspec.proof import RAFT
+from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
+from tests.checker.prove.safety.controls.counterexamples import (
+    counterexample,
+    first_broken,
+    in_universe,
+    performed,
+    promises,
+)
+from tests.checker.prove.safety.controls.enabled import Enabled
+from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant, mutant_named
+from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script, figure_8, voters
+from tests.checker.prove.safety.controls.walks import Walker, is_taken
 from tests.conftest import cases
-from tests.prove.controls.cluster import Cluster, broken, broken_by_last_step
-from tests.prove.controls.counterexamples import counterexample, first_broken, in_universe, performed, promises
-from tests.prove.controls.enabled import Enabled
-from tests.prove.controls.mutants import MUTANTS, Mutant, mutant_named
-from tests.prove.controls.scripts import SCRIPTS, Script, figure_8, voters
-from tests.prove.controls.walks import Walker, is_taken
 
 CLAIMS = promises(RAFT) + state_claims(RAFT)
 

@@ -5,8 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from raftcheck.prove.safety.obligations import is_affected
-from raftspec.concrete import cluster
+from raftproof.prove.safety.obligations import is_affected
 from raftspec.logic import (
     TRUE,
     Action,
@@ -26,6 +25,7 @@ from raftspec.logic import (
     implies,
     operands_of,
 )
+from raftspec.logic.evaluator import cluster
 from raftspec.proof import RAFT
 from raftspec.quorum import majority
 from raftspec.raft import (
@@ -45,15 +45,15 @@ from raftspec.raft import (
     vote,
     voted,
 )
-from tests.prove.controls.changing import (
+from tests.checker.prove.safety.controls.changing import (
     with_assignments,
     with_guard,
     without_assignment,
     without_axiom,
     without_guard,
 )
-from tests.prove.controls.harmless import HARMLESS
-from tests.prove.controls.mutants import MUTANTS, mutant_named
+from tests.checker.prove.safety.controls.harmless import HARMLESS
+from tests.checker.prove.safety.controls.mutants import MUTANTS, mutant_named
 
 REAL_OR_MESSAGE = (Kind.PERSISTENT, Kind.VOLATILE, Kind.MESSAGE)
 

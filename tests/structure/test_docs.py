@@ -6,17 +6,17 @@ from pathlib import Path
 
 import pytest
 
-from raftcheck.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
-from raftcheck.prove.safety.induction import theorems as safety_theorems
-from raftcheck.raft import MUTANTS, SAFETY
-from raftcheck.raft.suite import SUITE
+from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
+from raftproof.prove.safety.induction import theorems as safety_theorems
+from raftproof.raft import MUTANTS, SAFETY
+from raftproof.raft.suite import SUITE
 from raftspec.proof import RAFT
 from tests.conftest import ROOT
 
-CLAIMS = (ROOT / "docs" / "claims.md").read_text(encoding="utf-8")
+CLAIMS = (ROOT / "docs/design/claims.md").read_text(encoding="utf-8")
 ROWS = [line.split("|")[1:-1] for line in CLAIMS.splitlines() if line.startswith("| ") and "---" not in line][1:]
 
-COMMANDS = ("with `raftproof failures`",)
+COMMANDS = ("with `raftproof fault-tolerance`",)
 
 THEOREMS = {theorem.name for theorem in QUORUM_THEOREMS} | {theorem.name for theorem in safety_theorems(RAFT)}
 
@@ -60,33 +60,33 @@ def test_the_readme_counts_right() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert f"{len(MUTANTS)} changed rules" in text
     assert f"{len(SAFETY)} safety properties hold in [{len(SUITE)} complete explorations]" in text
-    proved = re.search(r"PROVED: all (\d+ theorems)", (ROOT / "docs" / "proof.md").read_text(encoding="utf-8"))
+    proved = re.search(r"PROVED: all (\d+ theorems)", (ROOT / "docs/design/proof.md").read_text(encoding="utf-8"))
     assert proved is not None
     assert proved[1] in text
 
 
 def test_the_document_of_the_suite_names_every_exploration() -> None:
-    table = (ROOT / "docs" / "suite.md").read_text(encoding="utf-8").split("| Explorations |\n|---|---|\n")[1]
+    table = (ROOT / "docs/reference/suite.md").read_text(encoding="utf-8").split("| Explorations |\n|---|---|\n")[1]
     names = [name for row in table.split("\n\n")[0].splitlines() for name in row.split("|")[2].strip().split(", ")]
     assert sorted(names) == sorted(part.name for part in SUITE)
 
 
 def test_the_text_about_the_proof_counts_right() -> None:
-    text = " ".join((ROOT / "docs" / "proof.md").read_text(encoding="utf-8").split())
+    text = " ".join((ROOT / "docs/design/proof.md").read_text(encoding="utf-8").split())
     assert f"in {len(RAFT.actions)} actions" in text
     assert f"An invariant of {len(RAFT.invariants)} conjuncts" in text
 
 
 def test_the_site_has_every_document() -> None:
-    files = {path.name for path in (ROOT / "docs").glob("*.md")}
-    peers = {f"peers/{path.name}" for path in (ROOT / "docs" / "peers").iterdir()}
+    files = {str(path.relative_to(ROOT / "docs")) for path in (ROOT / "docs").rglob("*.md")}
+    libraries = {file for file in files if file.startswith("findings/")} - {"findings/README.md"}
     config = (ROOT / "mkdocs.yml").read_text(encoding="utf-8")
     index = (ROOT / "docs" / "README.md").read_text(encoding="utf-8")
-    assert set(re.findall(r"\S+\.md$", config, re.MULTILINE)) == files | peers
-    assert set(re.findall(r"\((\w+\.md)\)", index)) == files - {"README.md"}
+    assert set(re.findall(r"\S+\.md$", config, re.MULTILINE)) == files
+    assert set(re.findall(r"\(([\w/-]+\.md)\)", index)) == files - libraries - {"README.md"}
 
 
-@pytest.mark.parametrize("path", [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))], ids=lambda p: p.name)
+@pytest.mark.parametrize("path", [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))], ids=lambda p: p.stem)
 def test_links_between_documents_lead_somewhere(path: Path) -> None:
     for target in re.findall(r"\]\((?!https?:)([^)#]+)", path.read_text(encoding="utf-8")):
         assert (path.parent / target).exists(), target

@@ -19,12 +19,12 @@ from pathlib import Path
 
 import pytest
 
-from raftcheck.torture.ports import free_ports
+from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
-from tests.toolchains import etcdctl
+from tests.support.toolchains import etcdctl
 
-DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").glob("*.md"))]
+DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
 PICTURES = ROOT / "docs" / "images"
 BLOCK = re.compile(
     r"(?:^<!-- (?P<note>[^\n]*) -->\n)?^```(?P<kind>sh|python)\n(?P<code>.*?)^```\n"
@@ -123,7 +123,7 @@ def running_cluster(folder: Path) -> Iterator[dict[str, str]]:
     client = free_ports(8)[0]  # one server can join
     arguments = ["--data-dir", "data", "--client-port", str(client), "--peer-port", str(client + 1)]
     arguments += ["--port-spacing", "2"]
-    command = [sys.executable, "-m", "raftcheck.cli", "cluster", *arguments]
+    command = [sys.executable, "-m", "raftproof", "cluster", *arguments]
     with subprocess.Popen(command, stdout=subprocess.PIPE, text=True, cwd=folder) as process:
         try:
             assert process.stdout is not None

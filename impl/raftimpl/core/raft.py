@@ -1,8 +1,8 @@
 """The Raft protocol of one server, as a pure function: `Raft.step`.
 
-It has no clock, randomness or I/O. The driver (`raftimpl.running`, or the checker) keeps the state, gives inputs and
+It has no clock, randomness or I/O. The driver (`raftimpl.server`, or the checker) keeps the state, gives inputs and
 executes outputs. Each decision of the protocol is a method. To try another rule, override its method in a subclass;
-the checker, the simulator and the cluster accept subclasses. `raftcheck.raft.mutants` has many examples.
+the checker, the simulator and the cluster accept subclasses. `raftproof.raft.mutants` has many examples.
 """
 
 from collections.abc import Iterable

@@ -9,23 +9,23 @@ from importlib.metadata import version
 
 from prometheus_client import generate_latest
 
-from raftimpl.etcd import election_pb2, lock_pb2
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.concurrency import Election, Lock
-from raftimpl.etcd.connections import Connections
-from raftimpl.etcd.gateway import JSON, Gateway
-from raftimpl.etcd.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
-from raftimpl.etcd.http_server import PageRequest, Request, Response, plain
-from raftimpl.etcd.kv import KV
-from raftimpl.etcd.lease import Lease
-from raftimpl.etcd.listener import Address
-from raftimpl.etcd.maintenance import ETCD_VERSION, Auth, Cluster, Maintenance
 from raftimpl.etcd.metrics import METRICS_TYPE, Metrics
 from raftimpl.etcd.probes import PROBES, health_methods, probe
+from raftimpl.etcd.proto import election_pb2, lock_pb2
 from raftimpl.etcd.service import DEFAULTS, ApiOptions, Leadership, methods_of
-from raftimpl.etcd.tls import ClientTls
-from raftimpl.etcd.watch import Watch
-from raftimpl.etcd.watch_hub import WatchHub
+from raftimpl.etcd.services.concurrency import Election, Lock
+from raftimpl.etcd.services.kv import KV
+from raftimpl.etcd.services.lease import Lease
+from raftimpl.etcd.services.maintenance import ETCD_VERSION, Auth, Cluster, Maintenance
+from raftimpl.etcd.watch.hub import WatchHub
+from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.wire.connections import Connections
+from raftimpl.etcd.wire.gateway import JSON, Gateway
+from raftimpl.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
+from raftimpl.etcd.wire.http_server import PageRequest, Request, Response, plain
+from raftimpl.etcd.wire.listener import Address
+from raftimpl.etcd.wire.tls import ClientTls
 from raftimpl.http2.headers import Headers
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler

@@ -7,10 +7,10 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 from prometheus_client.registry import Collector
 
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.connections import Connections
-from raftimpl.etcd.maintenance import ETCD_VERSION
 from raftimpl.etcd.service import CallKind, Method
-from raftimpl.etcd.watch import Watch
+from raftimpl.etcd.services.maintenance import ETCD_VERSION
+from raftimpl.etcd.watch.service import Watch
+from raftimpl.etcd.wire.connections import Connections
 
 METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 

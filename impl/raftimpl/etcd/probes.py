@@ -8,9 +8,9 @@ from urllib.parse import parse_qs
 from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.gojson import written
-from raftimpl.etcd.http_server import Request, Response, plain
 from raftimpl.etcd.service import CallKind, Method
+from raftimpl.etcd.wire.http_server import Request, Response, plain
+from raftimpl.etcd.wire.json_codec import written
 from raftimpl.store.errors import Code, RequestError
 
 READ_TIMEOUT_S = 1.0

@@ -12,8 +12,8 @@ from typing import Any, NamedTuple, TypeVar
 
 from google.protobuf.message import Message
 
-from raftimpl.etcd import rpc_pb2 as rpc
 from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.store import errors
 from raftimpl.store.errors import Code, RequestError
 

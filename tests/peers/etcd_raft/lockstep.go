@@ -15,7 +15,7 @@ import (
 // longestLine is how many bytes a request may have.
 const longestLine = 1 << 24
 
-// A request is one line of docs/lockstep.md.
+// A request is one line of docs/guides/lockstep.md.
 type request struct {
 	Do      string   `json:"do"`
 	Servers []string `json:"servers"`

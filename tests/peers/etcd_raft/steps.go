@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// The types below are those of docs/traces.md.
+// The types below are those of docs/reference/traces.md.
 
 type header struct {
 	Format  string   `json:"format"`

@@ -1,4 +1,4 @@
-// A lockstep adapter for gaggle: see docs/peers/gaggle.md. The library's indexes begin at 0.
+// A lockstep adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
 "use strict";
 
 const { serialized, serve } = require("../lockstep");

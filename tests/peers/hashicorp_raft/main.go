@@ -1,4 +1,4 @@
-// Command hashicorp_raft records what a cluster of hashicorp/raft does, as a trace of docs/traces.md. The library has
+// Command hashicorp_raft records what a cluster of hashicorp/raft does, as a trace of docs/reference/traces.md. The library has
 // goroutines and timers of its own, so no two recordings are the same.
 package main
 

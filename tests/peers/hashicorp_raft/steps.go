@@ -8,7 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// The types below are those of docs/traces.md.
+// The types below are those of docs/reference/traces.md.
 
 type header struct {
 	Format  string   `json:"format"`

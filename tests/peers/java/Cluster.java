@@ -4,7 +4,7 @@ import java.nio.file.*;
 import java.util.*;
 import java.util.function.BiFunction;
 
-/** The lockstep protocol (docs/lockstep.md) for any library. With --compact, servers take snapshots. */
+/** The lockstep protocol (docs/guides/lockstep.md) for any library. With --compact, servers take snapshots. */
 final class Cluster {
     record Library(String name, String network, String configurationFrom, BiFunction<Cluster, String, Server> server) {}
 

@@ -1,6 +1,6 @@
 import java.util.*;
 
-/** A JSON object, and the objects of the trace format (docs/traces.md). */
+/** A JSON object, and the objects of the trace format (docs/reference/traces.md). */
 final class Json extends LinkedHashMap<String, Object> {
     static Json of(Object... keysAndValues) {
         return new Json().with(keysAndValues);

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.toolchains import java_command
+from tests.support.toolchains import java_command
 
 SHARED = Path(__file__).parent
 

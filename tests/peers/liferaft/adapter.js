@@ -1,4 +1,4 @@
-// A lockstep adapter for liferaft: see docs/peers/liferaft.md.
+// A lockstep adapter for liferaft: see docs/findings/liferaft.md.
 "use strict";
 
 const { serialized, serve } = require("../lockstep");

@@ -1,4 +1,4 @@
-"""A lockstep adapter for raftos: see docs/peers/raftos.md."""
+"""A lockstep adapter for raftos: see docs/findings/raftos.md."""
 
 import asyncio
 import json

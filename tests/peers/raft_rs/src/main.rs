@@ -1,6 +1,6 @@
 //! tikv/raft-rs as an adapter for lockstep: `raft-rs-peer [OPTION ...]`.
 //!
-//! docs/lockstep.md tells the protocol, `words.rs` how the library's words are put into ours. The library's servers run
+//! docs/guides/lockstep.md tells the protocol, `words.rs` how the library's words are put into ours. The library's servers run
 //! without real time: time goes on for a server only if a timeout or a heartbeat is asked for.
 
 mod cluster;

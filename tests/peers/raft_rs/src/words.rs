@@ -1,4 +1,4 @@
-//! The library's words, put into those of docs/traces.md.
+//! The library's words, put into those of docs/reference/traces.md.
 //!
 //! - `MsgAppend` is AppendEntries, `MsgHeartbeat` is Heartbeat, `MsgSnapshot` is InstallSnapshot; hints of refusals, read
 //!   contexts and priorities are left out.

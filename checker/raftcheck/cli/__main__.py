@@ -1,7 +1,0 @@
-"""`python -m raftcheck.cli`."""
-
-import sys
-
-from raftcheck.cli.main import main
-
-sys.exit(main())

@@ -1,1 +1,0 @@
-"""Compiled loops over arrays of numbers, explained in the modules that fill the arrays."""

@@ -1,0 +1,7 @@
+"""`python -m raftproof`."""
+
+import sys
+
+from raftproof.cli.main import main
+
+sys.exit(main())

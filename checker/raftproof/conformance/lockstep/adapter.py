@@ -1,0 +1,204 @@
+"""An adapter as a process: JSON lines on stdin and stdout, error texts on stderr."""
+
+import os
+import select
+import shlex
+import signal
+import subprocess
+import time
+from collections import deque
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+from threading import Thread
+from typing import Any
+
+import msgspec
+
+from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError, shown
+from raftproof.conformance.trace.network import UndecidedError
+from raftproof.lines import MAX_LINE_BYTES
+from raftproof.model import ModelError
+
+STDERR_LINES, STDERR_LINE_BYTES = 20, 2_000
+"""Number of last stderr lines in error messages, and maximum length of each."""
+
+RESPONSE_TIMEOUT_S, MAX_RESPONSE_TIMEOUT_S = 60.0, 1e6
+
+TIME_CHECKS = 10
+"""Number of checks within one timeout."""
+
+EXIT_TIMEOUT_S = 1.0
+"""Time in which an adapter must end by itself after its stdin or stdout is closed."""
+
+STDERR_TIMEOUT_S = 10.0
+"""Timeout for the end of stderr: a child process in another session may keep it open."""
+
+
+class Adapter:
+    """An adapter process, started with `command`. `answer_seconds` is the timeout for one response.
+
+    On Linux, time in which the adapter waits for a CPU does not count, so the result does not depend on other load.
+    After an error the process is replaced at the next "begin".
+    """
+
+    def __init__(self, command: str | Sequence[str], answer_seconds: float = RESPONSE_TIMEOUT_S) -> None:
+        try:
+            self._words = shlex.split(command) if isinstance(command, str) else list(command)
+        except ValueError as error:
+            raise ModelError(f"invalid --peer {command!r}: {error}") from error
+        if not self._words:
+            raise ModelError("--peer is empty: expected the command that starts an adapter")
+        self.name = shlex.join(self._words)
+        if not 0 < answer_seconds < MAX_RESPONSE_TIMEOUT_S:
+            raise ModelError(f"the seconds for an answer must be more than 0 and below 1,000,000, not {answer_seconds}")
+        self.answer_seconds = answer_seconds
+        self._start()
+
+    def _start(self) -> None:
+        self._has_responded = self._has_failed = False
+        pipe, program = subprocess.PIPE, self._words[0]
+        try:  # in its own session, so that its children can be killed too
+            process = subprocess.Popen(self._words, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
+        except FileNotFoundError as error:
+            raise ModelError(f"--peer: program {program!r} not found") from error
+        except OSError as error:
+            raise ModelError(f"--peer: cannot start {program!r}: {error.strerror}") from error
+        assert process.stdin is not None
+        assert process.stdout is not None
+        assert process.stderr is not None
+        self._process, self._stdin, self._stdout, self._stderr = process, process.stdin, process.stdout, process.stderr
+        self._unread = bytearray()
+        self._complaints: deque[bytes] = deque(maxlen=STDERR_LINES)
+        self._reader = Thread(target=self._read_stderr, daemon=True)
+        self._reader.start()
+
+    def _read_stderr(self) -> None:
+        with suppress(ValueError, OSError):  # another thread has closed the pipe
+            while line := self._stderr.readline(STDERR_LINE_BYTES):
+                self._complaints.append(line)
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        """Send a request; return the response as plain JSON values."""
+        if self._has_failed and request["do"] == "begin":
+            self.close()
+            self._start()
+        self._has_failed = True
+        line = self._line(request)
+        if len(line) > MAX_LINE_BYTES:
+            raise AdapterError(f"{self.name} sent more than {MAX_LINE_BYTES:,} bytes in response to {shown(request)}")
+        if self._unread:
+            raise AdapterError(f"{self.name} sent more than one line in response to {shown(request)}")
+        try:
+            response = msgspec.json.decode(line)
+        except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            said = line[:200].decode(errors="replace").strip()
+            raise AdapterError(f"{self.name} sent invalid JSON {said!r} in response to {shown(request)}") from error
+        self._has_responded, self._has_failed = True, False
+        return response
+
+    def _line(self, request: Mapping[str, Any]) -> bytes:
+        """Send a request; return the line of its response.
+
+        Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later, UndecidedError
+        after a timeout, because a slow adapter is not wrong.
+        """
+        line = self._exchange(msgspec.json.encode(request) + b"\n")
+        if line:
+            return line
+        if line is None:
+            problem = f"still runs but has not responded to {shown(request)} within {self.answer_seconds:g} s"
+        else:
+            problem = f"{self._end()} before its response to {shown(request)}"
+        stderr = b"".join(self._complaints).decode(errors="replace").strip()
+        text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
+        if line is None:
+            raise UndecidedError(text)
+        raise StoppedError(text) if self._has_responded else AdapterError(text)
+
+    def _exchange(self, request: bytes) -> bytes | None:
+        """Write a request, return the next line; b"" at the end of the output, None on timeout."""
+        stdin, stdout = self._stdin.fileno(), self._stdout.fileno()
+        timeout = CpuTimeout(self._process.pid, self.answer_seconds)
+        end = -1
+        while end < 0 and len(self._unread) <= MAX_LINE_BYTES:
+            readable, writable, _ = select.select([stdout], [stdin] if request else [], [], timeout.interval)
+            if writable:
+                try:
+                    request = request[os.write(stdin, request[: select.PIPE_BUF]) :]
+                except BrokenPipeError:  # the adapter has ended; the end of its stdout shows it
+                    request = b""
+            if readable:
+                said = os.read(stdout, 1 << 16)
+                if not said:
+                    return b""
+                end = said.find(b"\n") + len(self._unread) if b"\n" in said else -1
+                self._unread += said
+            elif timeout.is_over():
+                return None
+        line = bytes(self._unread[: end + 1] if end >= 0 else self._unread)
+        del self._unread[: len(line)]
+        return line
+
+    def _end(self) -> str:
+        """Wait for a process with a closed stdout; return how it ended."""
+        timeout = CpuTimeout(self._process.pid, EXIT_TIMEOUT_S)
+        while self._process.poll() is None and not timeout.is_over():
+            with suppress(subprocess.TimeoutExpired):
+                self._process.wait(timeout.interval)
+        code = self._process.returncode
+        kill(self._process)  # also its children, so that stderr ends
+        self._reader.join(STDERR_TIMEOUT_S)
+        if code is None:
+            return "closed its stdout"
+        return f"ended with exit code {code}" if code >= 0 else f"was ended by {signal.Signals(-code).name}"
+
+    def close(self) -> None:
+        """End the process and its children: first by closing its stdin, then by SIGKILL."""
+        with suppress(OSError):
+            self._stdin.close()
+        with suppress(subprocess.TimeoutExpired):
+            self._process.wait(0 if self._has_failed else EXIT_TIMEOUT_S)
+        kill(self._process)
+        self._process.wait()
+        self._reader.join(STDERR_TIMEOUT_S)
+        self._stdout.close()
+        self._stderr.close()
+
+
+class CpuTimeout:
+    """A timeout for a process and its children that excludes the time in which they wait for a CPU.
+
+    `session` is the id of their session (the pid of its first process), `interval` the seconds between two checks.
+    """
+
+    def __init__(self, session: int, seconds: float) -> None:
+        self._session, self._left = session, seconds
+        self.interval = seconds / TIME_CHECKS
+        self._counted = time.monotonic()
+        self._waited: float | None = None
+
+    def is_over(self) -> bool:
+        now = time.monotonic()
+        if now - self._counted >= self.interval:
+            self._counted = now
+            waited = cpu_wait_seconds(self._session)
+            before, self._waited = waited if self._waited is None else self._waited, waited
+            self._left -= max(0.0, self.interval - max(0.0, waited - before))  # this process may have waited as well
+        return self._left <= 0
+
+
+def cpu_wait_seconds(session: int) -> float:
+    """Return how long the threads of a session have waited for a CPU; 0 if unknown."""
+    waited = 0
+    for status in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError, IndexError):  # the process has ended, or the kernel lacks these figures
+            if int(status.read_bytes().rpartition(b")")[2].split()[3]) == session:
+                waited += sum(int(thread.read_bytes().split()[1]) for thread in status.parent.glob("task/*/schedstat"))
+    return waited / 1e9
+
+
+def kill(process: subprocess.Popen[bytes]) -> None:
+    """Kill a process and its children."""
+    with suppress(ProcessLookupError, PermissionError):
+        os.killpg(process.pid, signal.SIGKILL)

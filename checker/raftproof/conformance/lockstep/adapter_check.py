@@ -1,0 +1,295 @@
+"""`--check-adapter`: short scripts that find the usual mistakes of an adapter.
+
+Many of these mistakes only hide behaviour from the judge, so random runs would be accepted.
+"""
+
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from raftproof.conformance.lockstep.message_pool import SentMessage
+from raftproof.conformance.lockstep.protocol import AdapterError, EventKind, LockstepEvent, Peer, StoppedError, ask_peer
+from raftproof.conformance.lockstep.run import LockstepRun, deliver_all, recovers
+from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
+from raftproof.conformance.trace.network import UndecidedError, UnknownStateError
+from raftproof.judgement import Judgement, Rejection
+from raftproof.refinement.steps import AppendEntries, NetworkName, TraceStep
+
+SERVERS, SEED = ["1", "2", "3"], 1
+
+ELECTION_ROUNDS = 5
+
+
+class WrongAnswerError(Exception):
+    """Raised when an adapter fails a question."""
+
+
+class NotApplicableError(Exception):
+    """Raised for a question about an optional ability that the adapter does not declare."""
+
+
+FAILURES = (WrongAnswerError, AdapterError, StoppedError, UnknownStateError)
+
+
+def expect(condition: object, otherwise: str, error: type[Exception] = WrongAnswerError) -> None:
+    if not condition:
+        raise error(otherwise)
+
+
+class ScriptedRun(LockstepRun):
+    """A run that raises WrongAnswerError for a rejected step, and UndecidedError for an unsupported request."""
+
+    def execute(self, event: LockstepEvent) -> bool:
+        has_effect = super().execute(event)
+        if found := self.rejection:
+            raise WrongAnswerError(f"{found.event}: breaks {found.rule}: {found.reason}")
+        if event.do in self.unsupported:
+            raise UndecidedError(f"{event.do} is not supported: {self.unsupported[event.do]}")
+        return has_effect
+
+    def steps_of(self, do: EventKind, server: str, crash_after: int | None = None) -> list[TraceStep]:
+        before = len(self.trace)
+        self.execute(LockstepEvent(self.next_number, do, server, crash_after=crash_after))
+        return self.trace[before:]
+
+
+@dataclass
+class Scripts:
+    """The scripts of the questions. They raise UndecidedError if they cannot reach the situation to ask about."""
+
+    peer: Peer
+    network: NetworkName | None
+    allow: Collection[str]
+
+    def begin(self) -> ScriptedRun:
+        return ScriptedRun(self.peer, SERVERS, SEED, self.network, allow=self.allow)
+
+    def committed(self) -> ScriptedRun:
+        run = self.begin()
+        expect(recovers(run) and run.leaders, "the servers do not elect a leader and all commit its entry")
+        return run
+
+    def working(self) -> tuple[ScriptedRun, str, list[str]]:
+        """Return a run in which all servers have committed an entry, its leader and its followers."""
+        try:
+            run = self.committed()
+        except FAILURES as error:
+            raise UndecidedError("it needs a cluster that commits an entry") from error
+        return run, run.leaders[0], [server for server in SERVERS if server != run.leaders[0]]
+
+    def begin_again(self) -> None:
+        self.empty()
+        with suppress(*FAILURES):  # the next question reports them
+            self.committed()
+        self.empty()
+
+    def empty(self) -> None:
+        response = ask_peer(self.peer, {"do": "begin", "servers": SERVERS, "seed": SEED})
+        expect(response.steps, f"no server starts: {response.error or response.unsupported}")
+        for step in response.steps or ():
+            if step.event == "start":
+                expect(not (step.state.term or step.state.last), f"{step.server} starts with a term or entries")
+
+    def specified(self) -> None:
+        for difference in self.working()[0].judge.differences.values():
+            expect(difference.is_allowed, str(difference))
+
+    def deterministic(self) -> None:
+        first, second = (self.working()[0].descriptions.values() for _ in range(2))
+        for one, other in zip(first, second, strict=False):
+            expect(one == other, f"first {one}; then {other}")
+
+    def data(self) -> None:
+        run, leader, _ = self.working()
+        first, second = (proposal(run, leader)[1] for _ in range(2))
+        expect(first != second, f"two different values both have the data {first!r}")
+
+    def heartbeat(self) -> None:
+        run, leader, followers = self.working()
+        receivers = {message.to for step in run.steps_of("heartbeat", leader) for message in step.sends}
+        expect(receivers >= set(followers), "the leader does not send to each follower")
+
+    def new_leader(self) -> None:
+        expect(replaces_leader(*self.working()), "the followers of an isolated leader elect no new one")
+
+    def truncation(self) -> None:
+        run, leader, followers = self.working()
+        proposal(run, leader)
+        expect(replaces_leader(run, leader, followers), "it needs a second leader", UndecidedError)
+        expect(recovers(run), "the old leader does not commit the entries of the new one")
+
+    def wrong_role(self) -> None:
+        run, leader, followers = self.working()
+        try:
+            run.steps_of("propose", followers[0])
+            run.steps_of("heartbeat", followers[0])
+            run.steps_of("timeout", leader)
+        except UndecidedError as error:
+            expect(not run.unsupported, str(error))
+            raise
+
+    def duplicate(self) -> None:
+        run, leader, _ = self.working()
+        expect(run.network == "any", f"the network is {run.network}", NotApplicableError)
+        sent, _ = proposal(run, leader)
+        expect(run.execute(sent.delivery(run.next_number)), "the first delivery has no step", UndecidedError)
+        expect(run.execute(sent.delivery(run.next_number)), f"no step for the second delivery of {sent.message}")
+
+    def volatile(self) -> None:
+        run, leader, _ = self.working()
+        run.steps_of("crash", leader)
+        run.steps_of("restart", leader)
+        expect(leader not in run.leaders, f"{leader} still leads after its restart")
+
+    def durable(self) -> None:
+        run, _, followers = self.working()
+        for server in followers:  # the judge knows their votes and acknowledgements
+            run.steps_of("crash", server)
+            run.steps_of("restart", server)
+        expect(recovers(run), "the restarted servers commit no new entry")
+
+    def unsynced(self) -> None:
+        for effects in range(MAX_CRASH_AFTER):
+            run, leader, _ = self.working()
+            expect(run.can_crash_within, 'the response to begin has no "can": ["crash_after"]', NotApplicableError)
+            last = run.states[leader].last
+            sent = sum(len(step.sends) for step in run.steps_of("propose", leader, effects))
+            run.steps_of("restart", leader)
+            written = int(run.states[leader].last > last)
+            expect(written + sent <= effects, f"crash_after {effects}: {written} entries written, {sent} messages sent")
+
+
+def proposal(run: ScriptedRun, leader: str) -> tuple[SentMessage, str | None]:
+    """Propose a value; return a waiting message with its entry, and the data of the entry."""
+    deliver_all(run)
+    run.steps_of("propose", leader)
+    run.steps_of("heartbeat", leader)
+    for sent in run.messages.waiting:
+        if isinstance(sent.message, AppendEntries) and sent.message.entries:
+            return sent, sent.message.entries[-1].data
+    raise UndecidedError("the leader sends no entry after propose and heartbeat")
+
+
+def replaces_leader(run: ScriptedRun, leader: str, followers: list[str]) -> bool:
+    for server in followers * ELECTION_ROUNDS:
+        run.steps_of("timeout", server)
+        deliver_all(run, isolated=leader)
+        if run.leaders[0] != leader:
+            return True
+    return False
+
+
+class Question(NamedTuple):
+    """A question, and the advice for an adapter that fails it."""
+
+    script: Callable[[Scripts], object]
+    text: str
+    advice: str
+
+
+QUESTIONS = (
+    Question(
+        Scripts.begin_again,
+        "Does begin start an empty cluster each time?",
+        "delete all servers, disks and messages; count terms and indexes from the end of the library's bootstrap",
+    ),
+    Question(
+        Scripts.committed,
+        "Does a cluster without faults commit an entry?",
+        "let the server finish all its work in each request; then report its state, its log and all messages",
+    ),
+    Question(
+        Scripts.specified,
+        "Are the steps without faults in the specification?",
+        "report the state after the step, and count indexes from 1; if the library itself differs, use --allow",
+    ),
+    Question(
+        Scripts.deterministic,
+        "Do the same requests give the same steps?",
+        "seed all random numbers in begin, replace clocks and threads, and sort messages by receiver",
+    ),
+    Question(
+        Scripts.data,
+        "Do different values have different data?",
+        "report the proposed value, or its hash, as the data of the entry",
+    ),
+    Question(
+        Scripts.heartbeat,
+        "Does heartbeat reach all followers?",
+        "advance the leader's clock by a whole heartbeat interval",
+    ),
+    Question(
+        Scripts.new_leader,
+        "Does timeout work after a server has heard a leader?",
+        "advance the server's clock until its election timeout and the leader's lease have expired",
+    ),
+    Question(
+        Scripts.truncation,
+        "Are overwritten entries reported?",
+        "compare the whole log with the last reported one: keep is the length of their common prefix",
+    ),
+    Question(
+        Scripts.wrong_role,
+        "Is a request for another role harmless?",
+        'respond to a refusal such as "not leader" with "steps": [], not with error or unsupported',
+    ),
+    Question(
+        Scripts.duplicate,
+        "Does a repeated message arrive?",
+        "keep messages after their delivery and report each receive, or name the network at-most-once",
+    ),
+    Question(
+        Scripts.durable,
+        "Does a restart keep term, vote and log?",
+        "store all three on the server's disk, load them in restart, and connect the new server",
+    ),
+    Question(
+        Scripts.volatile,
+        "Does a crash forget the state in memory?",
+        "delete the server in crash; in restart, create a new one from the disk alone",
+    ),
+    Question(
+        Scripts.unsynced,
+        "Does a crash within a step forget unsynced data?",
+        "drop all writes and messages after the first K, also for K = 0; the disk must be a copy of the data",
+    ),
+)
+
+
+class AdapterJudgement(Judgement):
+    """`checked` counts the passed questions, `details` has the result of each, `rejection` the first failure."""
+
+    def _lines(self) -> Iterator[str]:
+        passed = f"{self.checked} of {len(self.details)} questions passed"
+        yield f"{self.answer.upper()}: {self.subject}: {passed} ({self.seconds:.1f} s)"
+        yield from (f"  {question} {result}" for question, result in self.details.items())
+
+
+def check_adapter(peer: Peer, network: NetworkName | None = None, allow: Collection[str] = ()) -> Judgement:
+    """Ask all questions. The answer is reject if one fails, else undecided if one that applies could not be asked.
+
+    Raises AdapterError if the first response is invalid.
+    """
+    started, scripts = time.monotonic(), Scripts(peer, network, allow)
+    try:
+        scripts.begin()
+    except UndecidedError as error:  # each question would wait as long
+        why = f"{error}; does the adapter flush its output after each line?"
+        return Judgement(peer.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
+    results: dict[str, str] = {}
+    rejection, why = None, ""
+    for number, (script, text, advice) in enumerate(QUESTIONS, 1):
+        try:
+            script(scripts)
+            results[text] = "yes"
+        except FAILURES as error:
+            results[text] = f"NO: {error}\n    advice: {advice}"
+            rejection = rejection or Rejection(f"question {number}", text, "Adapter", str(error))
+        except UndecidedError as error:
+            results[text], why = f"NOT ASKED: {error}", why or str(error)
+        except NotApplicableError as error:
+            results[text] = f"does not apply: {error}"
+    passed, seconds = list(results.values()).count("yes"), time.monotonic() - started
+    return AdapterJudgement(peer.name, passed, "questions", "the protocol", (), rejection, why, results, seconds)

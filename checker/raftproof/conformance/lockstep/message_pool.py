@@ -1,0 +1,79 @@
+"""The messages of a run: their origins, and which of them the network may still deliver."""
+
+from collections import Counter
+from typing import NamedTuple
+
+from raftproof.conformance.lockstep.protocol import LockstepEvent
+from raftproof.refinement.steps import Message, NetworkName
+
+Origin = tuple[int, str, int]
+"""The event during which a message was sent, the receiver, and the position among the messages to it."""
+
+
+class SentMessage(NamedTuple):
+    """A sent message. `place` counts the messages of the run."""
+
+    origin: Origin
+    place: int
+    message: Message
+
+    @property
+    def link(self) -> tuple[str, str]:
+        return self.message.sender, self.message.to
+
+    def delivery(self, number: int) -> LockstepEvent:
+        source, to, position = self.origin
+        return LockstepEvent(number, "deliver", to, self.message.sender, source, position)
+
+
+class MessagePool:
+    """All messages of a run.
+
+    `waiting` has the messages that were not delivered yet, in the order of sending. Messages that are set aside (late
+    or lost) move to `old`, as do delivered ones if the network may duplicate them.
+    """
+
+    def __init__(self, network: NetworkName) -> None:
+        self.network = network
+        self.waiting: list[SentMessage] = []
+        self.old: list[SentMessage] = []
+        self._sent: dict[Origin, SentMessage] = {}
+        self._delivered: set[Origin] = set()
+        self._next: dict[tuple[str, str], int] = {}
+
+    def send(self, source: int, messages: tuple[Message, ...]) -> None:
+        count: Counter[str] = Counter()
+        for message in messages:
+            sent = SentMessage((source, message.to, count[message.to]), len(self._sent), message)
+            count[message.to] += 1
+            self._sent[sent.origin] = sent
+            self.waiting.append(sent)
+
+    def find(self, event: LockstepEvent) -> SentMessage | None:
+        """Return the message of a delivery, None if it does not exist or the network may not deliver it now."""
+        sent = self._sent.get((event.source, event.server, event.position))
+        return sent if sent is not None and self.may_arrive(sent) else None
+
+    def may_arrive(self, sent: SentMessage) -> bool:
+        if self.network == "any":
+            return True
+        if self.network == "fifo":
+            return sent.place >= self._next.get(sent.link, 0)
+        return sent.origin not in self._delivered
+
+    def delivered(self, sent: SentMessage) -> None:
+        self._delivered.add(sent.origin)
+        self._next[sent.link] = sent.place + 1
+        if self.network == "fifo":
+            self.waiting[:] = [other for other in self.waiting if self.may_arrive(other)]
+        else:
+            self.set_aside(sent)
+            if self.network == "at-most-once":
+                self.old.remove(sent)
+
+    def set_aside(self, sent: SentMessage) -> None:
+        """Remove a message from `waiting`. It may still be delivered later, unless the network is fifo."""
+        if sent in self.waiting:
+            self.waiting.remove(sent)
+            if self.network != "fifo":
+                self.old.append(sent)

@@ -1,0 +1,115 @@
+"""The protocol between raftproof and an adapter; docs/guides/lockstep.md describes it."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Literal, Protocol
+
+import msgspec
+
+from raftproof.model import ModelError
+from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
+
+EventKind = Literal["timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart"]
+Membership = Literal["voter", "learner", "removed"]
+
+BEGIN = 0
+"""The number of the request that begins a run; the source of the messages sent there."""
+
+
+class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shortened.
+
+    `number` (from 1) identifies it, also after earlier events have been removed. A delivery names its message by
+    origin, not by the adapter's id: of the messages that `sender` sent to `server` during the event `source`, the one
+    at `position`. With `crash_after`, the server crashes within the step, after this many effects (writes to disk and
+    sent messages). A change makes `member` a voter or a learner, or removes it.
+    """
+
+    number: int
+    do: EventKind
+    server: str
+    sender: str | None = None
+    source: int = BEGIN
+    position: int = 0
+    member: str | None = None
+    to: Membership | None = None
+    crash_after: int | None = None
+
+    def request(self, message_id: str | int | None = None) -> dict[str, Any]:
+        request: dict[str, Any] = {"do": self.do}
+        if self.do == "deliver":
+            request["message"] = message_id
+        else:
+            request["server"] = self.server
+        if self.do == "propose":
+            request["value"] = f"w{self.number}"
+        if self.do == "change":
+            request |= {"member": self.member, "to": self.to}
+        if self.crash_after is not None:
+            request["crash_after"] = self.crash_after
+        return request
+
+
+class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A response: `steps`, or `error` (the implementation failed), or `unsupported`.
+
+    The response to "begin" also has the name of the peer, the header of its traces, and its optional abilities.
+    """
+
+    steps: tuple[TraceStep, ...] | None = None
+    error: str | None = None
+    unsupported: str | None = None
+    peer: str | None = None
+    header: TraceHeader | None = None
+    can: tuple[Literal["crash_after"], ...] = ()
+
+
+class AdapterError(ModelError):
+    """Raised when an adapter breaks the protocol. This says nothing about the implementation behind it."""
+
+
+class StoppedError(Exception):
+    """Raised when a peer ends, or closes its output, during a run. The text says which."""
+
+
+class Peer(Protocol):
+    """An adapter, in this process or another. `name` is the command that started it."""
+
+    name: str
+
+    def ask(self, request: Mapping[str, Any]) -> Any:
+        """Send a request; return the response as plain JSON values.
+
+        Raises StoppedError, AdapterError, and UndecidedError after a timeout: the peer may be slow or blocked.
+        """
+
+
+def ask_peer(peer: Peer, request: Mapping[str, Any]) -> AdapterResponse:
+    """Send a request; return the response. Raises StoppedError, and AdapterError for an invalid response."""
+    said = peer.ask(request)
+    try:
+        response = msgspec.convert(said, AdapterResponse)
+        fault = next(faults(response, request), None)
+    except (msgspec.ValidationError, RecursionError) as error:
+        fault = str(error)
+    if fault:
+        raise AdapterError(f"{peer.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
+    return response
+
+
+def faults(response: AdapterResponse, request: Mapping[str, Any]) -> Iterator[str]:
+    """Yield the missing, unexpected and wrong fields of a response."""
+    if [response.steps, response.error, response.unsupported].count(None) != 2:
+        yield 'expected exactly one of "steps", "error" and "unsupported"'
+    begins, header = request["do"] == "begin" and response.steps is not None, response.header
+    if begins != (header is not None) or begins != (response.peer is not None):
+        yield 'expected "peer" and "header" in the response to "begin", and only there'
+    elif header is not None and header.format != FORMAT:
+        yield f"the header's format is {header.format!r}, expected {FORMAT!r}"
+    elif header is not None and (list(header.servers) != request["servers"] or header.learners):
+        yield f"the header's servers are {', '.join(header.servers)}, not those of the request"
+
+
+def shown(said: Any) -> str:
+    """Return JSON values as text, shortened to 300 characters."""
+    text = msgspec.json.encode(said, enc_hook=str).decode(errors="replace")
+    return text if len(text) <= 300 else text[:300] + "..."

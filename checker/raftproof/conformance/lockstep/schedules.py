@@ -1,0 +1,139 @@
+"""Schedules that break a rule: repeat them, shorten them, and save them to files."""
+
+from collections.abc import Callable, Sequence
+from operator import attrgetter
+from pathlib import Path
+
+import msgspec
+
+from raftproof.conformance.lockstep.protocol import AdapterError, LockstepEvent
+from raftproof.conformance.lockstep.run import LockstepRun
+from raftproof.conformance.trace.network import UndecidedError
+from raftproof.engine.shrinking import shrink
+from raftproof.files import read_file
+from raftproof.judgement import UnreadableError
+from raftproof.model import ModelError
+from raftproof.refinement.steps import NetworkName, TraceHeader, TraceStep
+
+FORMAT = "raftproof/lockstep/1"
+
+Begin = Callable[[], LockstepRun]
+"""Begins a new run with empty disks."""
+
+
+def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
+    """Begin a run and repeat events up to the first rejection.
+
+    Events without effect are left out. A delivery whose message was not sent is replaced by another on the same link.
+    """
+    run = begin()
+    done: list[LockstepEvent] = []
+    for event in events:
+        if run.rejection is not None:
+            break
+        if event.do == "deliver" and run.messages.find(event) is None:
+            link = (event.sender, event.server)
+            sent = next((sent for sent in run.messages.waiting if sent.link == link), None)
+            if sent is None:
+                continue
+            event = sent.delivery(event.number)
+        if run.execute(event):
+            done.append(event)
+    run.events = done
+    return run
+
+
+class ScheduleShrinker:
+    """Shortens a schedule that breaks a rule, by further runs of the same peer.
+
+    `runs` and `requests` count them.
+    """
+
+    def __init__(self, begin: Begin, rule: str, max_requests: int) -> None:
+        self._begin, self._rule, self._max_requests = begin, rule, max_requests
+        self.runs = self.requests = 0
+
+    @property
+    def ended(self) -> bool:
+        """Whether the limit of requests is reached."""
+        return self.requests >= self._max_requests
+
+    def shrink(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
+        """Return a run from which no event can be removed, or the shortest within the limits.
+
+        None if the events do not break the rule again: the peer is not deterministic.
+        """
+        run = self._repeat(events)
+        if run is not None:
+            for shorter in shrink(run, attrgetter("events"), lambda fewer: None if self.ended else self._repeat(fewer)):
+                run = shorter
+        return run
+
+    def _repeat(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
+        """Repeat events without the impossible ones; return the run if it breaks the rule."""
+        self.runs += 1
+        self.requests += 1 + len(events)
+        try:
+            run = replay(self._begin, events)
+        except (AdapterError, UndecidedError):  # neither confirms nor refutes the violation
+            return None
+        return run if run.rejection is not None and run.rejection.rule == self._rule else None
+
+
+class SavedSchedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """A schedule, the rule that a peer broke in it, and the trace."""
+
+    format: str
+    servers: tuple[str, ...]
+    network: NetworkName
+    seed: int
+    events: tuple[LockstepEvent, ...]
+    rule: str
+    reason: str
+    peer: str
+    header: TraceHeader
+    trace: tuple[TraceStep, ...]
+    spares: tuple[str, ...] = ()
+
+
+def schedule_of(run: LockstepRun) -> SavedSchedule:
+    found = run.rejection
+    assert found is not None
+    return SavedSchedule(
+        format=FORMAT,
+        servers=run.servers,
+        network=run.network,
+        seed=run.seed,
+        events=tuple(run.events),
+        rule=found.rule,
+        reason=found.reason,
+        peer=run.peer_name,
+        header=run.header,
+        trace=tuple(run.trace),
+        spares=run.spares,
+    )
+
+
+def write_schedule(saved: SavedSchedule, path: Path) -> None:
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
+    except OSError as error:
+        raise ModelError(f"cannot write {path}: {error.strerror}") from error
+
+
+def read_schedule(path: Path) -> SavedSchedule:
+    """Read a file. Raises ModelError if it cannot be read or is invalid."""
+    try:
+        saved = msgspec.json.decode(read_file(path), type=SavedSchedule)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise UnreadableError(str(path), 0, f"invalid lockstep schedule: {error}") from error
+    if saved.format != FORMAT:
+        raise UnreadableError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
+    known = (*saved.servers, *saved.spares, None)
+    for event in saved.events:
+        for name in (event.server, event.sender, event.member):
+            if name not in known:
+                text = f"event {event.number} names server {name!r}, which is not in `servers`"
+                raise UnreadableError(str(path), 0, text)
+    return saved

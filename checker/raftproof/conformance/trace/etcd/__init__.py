@@ -1,0 +1,1 @@
+"""Traces that etcd's raft library records."""

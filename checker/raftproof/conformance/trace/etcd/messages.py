@@ -1,0 +1,93 @@
+"""The messages of etcd's raft: for each type, the action that sends it and the effect of receiving it."""
+
+from raftproof.conformance.trace.etcd.events import NO_VOTE, EtcdMessage
+from raftproof.conformance.trace.etcd.node import PendingMessage
+from raftproof.refinement.actions import ActionSequence, Append, Refused
+
+
+def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:
+    """Send a request; return its entries if it has any."""
+    log, term, index = sequence.now.log, message.term, message.index
+    match message.type:
+        case "MsgVote":
+            sequence.take("RequestVote")
+            if ("request_vote", (sequence.n, term, index, message.log_term)) not in sequence.sent_facts:
+                raise Refused("RequestVote", f"the sender's log ends at {log.last} in term {log.term_at(log.last)}")
+            return None
+        case "MsgHeartbeat":
+            return sequence.send_heartbeat(message.to, term, message.commit)
+        case "MsgSnap":
+            return sequence.send_snapshot(term, message.entries)
+    entries = log.part(index, index + message.entries)
+    if len(entries) != message.entries:
+        raise Refused("AppendEntries", f"{message.entries} entries after {index} are not in the log {log}")
+    return sequence.send(Append(term, sequence.n, message.log_term, entries, message.commit))
+
+
+def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage | None) -> PendingMessage | None:
+    """Send a response; return the received message if it is still pending then."""
+    if message.type == "MsgVoteResp" and message.to == sequence.n:
+        if message.reject or sequence.now.voted_for != sequence.n or not sequence.now.candidate:
+            raise Refused("Timeout", "it votes for itself but is not a candidate with that vote")
+        return pending
+    if pending is None or pending.message.source != message.to or pending.message.type not in ANSWERED_BY[message.type]:
+        received = pending.message if pending else "nothing"
+        raise Refused("Network", f"it responds to {message.to}, but has received {received}")
+    match message.type:
+        case "MsgVoteResp" if not message.reject:
+            pending.vote(sequence)
+        case "MsgAppResp":
+            return acknowledge(sequence, message, pending)
+        case "MsgHeartbeatResp" if pending.message.term == sequence.now.current_term:
+            pending.handle(sequence)
+    return None
+
+
+def acknowledge(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage) -> PendingMessage | None:
+    if pending.append is None or (not message.reject and message.index == 0):
+        return pending
+    append, index = pending.contents(sequence.now.log), message.index
+    if message.reject:
+        if index != append.entries.start:
+            raise Refused("RefuseAppendEntries", f"it rejects index {index}, not {append.entries.start}")
+        sequence.take("RefuseAppendEntries", append=append, i=sequence.now.log.last)
+    elif index == append.entries.last and not append.entries.start < index <= sequence.now.commit_index:
+        sequence.handle(append)
+    elif index > sequence.acknowledged_in(message.term):
+        sequence.take("AcknowledgeCommitted", append=append, i=index)
+    return None
+
+
+ANSWERED_BY = {
+    "MsgVoteResp": ("MsgVote",),
+    "MsgAppResp": ("MsgApp", "MsgHeartbeat", "MsgSnap"),
+    "MsgHeartbeatResp": ("MsgHeartbeat",),
+}
+"""The requests of each type of response."""
+
+FIELDS: dict[str, tuple[str, tuple[str, ...]]] = {
+    "MsgVote": ("RequestVote", ("index", "log_term")),
+    "MsgVoteResp": ("HandleRequestVote", ("reject",)),
+    "MsgApp": ("AppendEntries", ("entries", "log_term", "index", "commit")),
+    "MsgHeartbeat": ("AppendEntries", ("commit",)),
+    "MsgSnap": ("AppendEntries", ("entries",)),
+    "MsgAppResp": ("HandleAppendEntries", ("index", "reject")),
+    "MsgHeartbeatResp": ("HandleAppendEntries", ()),
+}
+"""The action that sends each type of message, and the fields that the message uses."""
+
+
+def require_fields(message: EtcdMessage, commit: int) -> None:
+    """Raise Refused if an unused field has a value. An acknowledgement may have the sender's commit index.
+
+    A rejection may tell the leader where to continue.
+    """
+    action, used = FIELDS[message.type]
+    if message.reject:
+        used = (*used, "log_term", "hint")
+    if message.type == "MsgAppResp" and message.commit == commit:
+        used = (*used, "commit")
+    for name in ("entries", "log_term", "index", "commit", "vote", "reject", "hint"):
+        value = getattr(message, name)
+        if value not in (0, NO_VOTE) and name not in used:
+            raise Refused(action, f"unexpected {name} {value} in a {message.type}")

@@ -1,0 +1,117 @@
+"""The networks: which sent messages may still arrive, how often and in which order."""
+
+from collections import OrderedDict, defaultdict, deque
+from collections.abc import Hashable
+from typing import Any
+
+from raftproof.refinement.actions import Refused
+from raftproof.refinement.steps import NetworkName
+
+MAX_REMEMBERED = 200_000
+"""Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""
+
+Link = tuple[str, str]
+
+
+class UndecidedError(Exception):
+    """Raised when the trace has too little information, or more than can be remembered; the text says which."""
+
+
+class UnknownStateError(UndecidedError):
+    """Raised when a server has differed from the specification, and its state is not known any more."""
+
+
+class Unreliable:
+    """Messages may be lost, duplicated and reordered. They are compared by value and stored with a `content`."""
+
+    meaning = "messages may be lost, repeated and reordered"
+
+    def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
+        self._max_remembered, self._has_forgotten = max_remembered, False
+        self._sent = OrderedDict[Hashable, Any]()
+
+    def send(self, link: Link, message: Hashable, content: Any) -> None:
+        """Add a sent message; above the limit, forget the one that was sent longest ago."""
+        self._sent[message] = content
+        self._sent.move_to_end(message)
+        if len(self._sent) > self._max_remembered:
+            self._sent.popitem(last=False)
+            self._has_forgotten = True
+
+    def receive(self, link: Link, message: Hashable) -> Any:
+        """Return the content of a message that arrives. Raises Refused, or UndecidedError if it may be forgotten."""
+        if message not in self._sent:
+            raise self._not_sent()
+        return self._sent[message]
+
+    def latest(self, message: Hashable) -> Any:
+        """Return the content of an equal message that is still in the network, None if it is a separate message."""
+        return self._sent.get(message)
+
+    def _not_sent(self) -> Exception:
+        if self._has_forgotten:
+            return UndecidedError(
+                f"a received message is not among the last {self._max_remembered:,} sent ones; it may be older"
+            )
+        return Refused("Network", "the sender has sent no such message, or it has already arrived")
+
+
+class AtMostOnce(Unreliable):
+    """Messages may be lost and reordered; each arrives at most once."""
+
+    meaning = "messages may be lost and reordered; each arrives at most once"
+    _count = 0
+
+    def send(self, link: Link, message: Hashable, content: Any) -> None:
+        """Add a sent message; above the limit, forget all that are equal to the oldest one."""
+        self._sent.setdefault(message, []).append(content)
+        self._count += 1
+        if self._count > self._max_remembered:
+            _, forgotten = self._sent.popitem(last=False)
+            self._count -= len(forgotten)
+            self._has_forgotten = True
+
+    def receive(self, link: Link, message: Hashable) -> Any:
+        """Remove a message that arrives; return its content."""
+        contents = super().receive(link, message)
+        self._count -= 1
+        if len(contents) == 1:
+            del self._sent[message]
+        return contents.pop(0)
+
+    def latest(self, message: Hashable) -> Any:
+        """Return None: equal messages are separate ones."""
+
+
+class Fifo(AtMostOnce):
+    """Messages may be lost; those on one link arrive in order, each at most once."""
+
+    meaning = "messages may be lost; those from one sender to one receiver arrive in order, each at most once"
+
+    def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
+        super().__init__(max_remembered)
+        self._links = defaultdict[Link, deque[tuple[Hashable, Any]]](deque)
+
+    def send(self, link: Link, message: Hashable, content: Any) -> None:
+        """Add a sent message; above the limit, forget the oldest on its link."""
+        queue = self._links[link]
+        queue.append((message, content))
+        if len(queue) > self._max_remembered:
+            queue.popleft()
+            self._has_forgotten = True
+
+    def receive(self, link: Link, message: Hashable) -> Any:
+        """Return the content of a message that arrives; earlier ones are lost.
+
+        Of several equal messages it takes the first, so that as many as possible can still arrive.
+        """
+        queue = self._links[link]
+        place = next((place for place, (sent, _) in enumerate(queue) if sent == message), None)
+        if place is None:
+            raise self._not_sent()
+        for _ in range(place):
+            queue.popleft()
+        return queue.popleft()[1]
+
+
+NETWORKS: dict[NetworkName, type[Unreliable]] = {"any": Unreliable, "at-most-once": AtMostOnce, "fifo": Fifo}

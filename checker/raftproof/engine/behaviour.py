@@ -1,0 +1,106 @@
+"""A growing behaviour: a global state that is changed in place, for many thousand events."""
+
+from typing import NamedTuple
+
+from raftproof.engine.result import Event, GlobalState
+from raftproof.engine.semantics import Move, Semantics, may_lose
+from raftproof.model import Value
+from raftproof.model.networks import NETWORKS
+
+MAX_CACHED = 20_000
+"""Number of cached results at which a long behaviour clears its caches."""
+
+
+class Taken(NamedTuple):
+    """An executed event: its move, the process's state before, and whether anything may have changed.
+
+    A move with an error changed nothing: there is no state after it.
+    """
+
+    move: Move
+    before: Value
+    changed: bool
+
+
+class Run:
+    """The state at the end of a behaviour."""
+
+    def __init__(self, semantics: Semantics) -> None:
+        self.semantics = semantics
+        self.processes, contents, self.ghost = semantics.initial()
+        self.network = NETWORKS[semantics.system.network](contents)
+        self._may_lose = may_lose(semantics.system)
+
+    def take(self, event: Event) -> Taken | None:
+        """Take an event; return None if it is not possible."""
+        pid, before, envelope = event.pid, self.processes[event.pid], event.envelope
+        move = self._move(event, before)
+        if move is None:
+            return None
+        if move.error is not None:
+            return Taken(move, before, False)
+        changed = envelope is not None and self.network.drop(envelope)
+        if move.step is not None and move.step.state != before:
+            self.processes = (*self.processes[:pid], move.step.state, *self.processes[pid + 1 :])
+            changed = True
+        changed = self.network.send(move.envelopes) or changed or move.ghost != self.ghost
+        self.ghost = move.ghost
+        return Taken(move, before, changed)
+
+    def _move(self, event: Event, before: Value) -> Move | None:
+        """Return the move of an event, None if it is not possible. A loss is a move without a step."""
+        pid, input, lost = event
+        if event.envelope is None:
+            is_possible = not lost and input in self.semantics.inputs(pid, before)
+        else:
+            is_possible = (self._may_lose or not lost) and event.envelope in self.network.deliverable()
+        if not is_possible:
+            return None
+        return Move(event, None, self.ghost) if lost else self.semantics.move(pid, before, input, self.ghost)
+
+    def judged(self) -> GlobalState:
+        """Return the state as properties see it, without the network."""
+        return GlobalState(self.processes, frozenset(), self.ghost)
+
+    def state(self) -> GlobalState:
+        return GlobalState(self.processes, self.network.contents(), self.ghost)
+
+
+class Kinds:
+    """Groups inputs by kind, and remembers the last input taken of each kind.
+
+    Inputs of a kind are often numbered and only possible in order, such as a client's requests. So the input after the
+    last one is tried first.
+    """
+
+    def __init__(self, semantics: Semantics) -> None:
+        self._semantics = semantics
+        self._sorted: dict[tuple[int, Value], dict[Value, list[Value]]] = {}
+        self._next: dict[Value, int] = {}
+
+    def of(self, pid: int, local: Value) -> dict[Value, list[Value]]:
+        """Return the inputs of a process in a state by kind, in the process's own order."""
+        if (pid, local) not in self._sorted:
+            if len(self._sorted) > MAX_CACHED // 100:
+                self._sorted.clear()
+            by_kind = self._sorted[pid, local] = {}
+            for input in self._semantics.inputs(pid, local):
+                by_kind.setdefault(kind_of(input), []).append(input)
+        return self._sorted[pid, local]
+
+    def next(self, kind: Value, inputs: list[Value]) -> Value:
+        """Return the input of a kind that follows the last one taken."""
+        return inputs[self._next.get(kind, 0) % len(inputs)]
+
+    def taken(self, taken: Taken) -> None:
+        pid, input, _ = taken.move.event
+        if taken.move.event.envelope is None:
+            kind = kind_of(input)
+            self._next[kind] = self.of(pid, taken.before)[kind].index(input) + 1
+
+
+def kind_of(input: Value) -> Value:
+    """Return the kind of an input: its type, the first item of a tuple, or a string itself."""
+    if type(input) is tuple and input:
+        return kind_of(input[0])
+    return input if isinstance(input, str) else type(input)

@@ -1,0 +1,1 @@
+"""The exact search (mode "exact"): every state, breadth first."""

@@ -1,0 +1,1 @@
+"""The covering search (mode "covering"): only states with maximal networks."""

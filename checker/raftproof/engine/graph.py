@@ -1,0 +1,141 @@
+"""All states and transitions of a small system as a graph."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from itertools import count
+from typing import TYPE_CHECKING, Any
+
+from raftproof.budget import Limits
+from raftproof.engine.monitor import Evaluator
+from raftproof.engine.result import GlobalState, Progress
+from raftproof.engine.semantics import Semantics
+from raftproof.engine.symmetry import Symmetry
+from raftproof.model import DEFER, Deferral, Kind, ModelError, Process, Property, Step, System
+from raftproof.model.properties import RAISED
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+    from raftproof.engine.bfs.search import ExactSearch
+
+
+class TooManyStatesError(ModelError):
+    """The graph would have more states than allowed; `states` were found so far."""
+
+    def __init__(self, states: int, most: int) -> None:
+        super().__init__(
+            f"the graph may have {most:,} states, but there are more, {states:,} so far: allow more with max_states"
+        )
+        self.states = states
+
+
+def state_graph(
+    system: System,
+    properties: Sequence[Property] = (),
+    *,
+    symmetry: bool = True,
+    max_states: int | None = 10_000,
+    progress: Callable[[Progress], None] | None = None,
+) -> "nx.MultiDiGraph[int]":
+    """Return all reachable states of a system and all transitions between them.
+
+    A node is a state, numbered from 0, the initial one, in breadth-first order. Its attributes:
+
+    - `state`: a GlobalState.
+    - `depth`: steps from the initial state.
+    - `initial`: whether it is the initial state.
+    - `violates`: names of the violated `properties`, and "No Exception" if a possible step raises. Only `always`
+      properties of states are checked, and a violation ends nothing.
+
+    An edge is a transition. Its attribute `event` is the event; its key is its number, counted from 0 in the order of
+    the sources. Events that change nothing and steps that raise have no edge. So if no step raises, the numbers of
+    nodes and edges equal `.states` and `.transitions` of `explore(system, [], mode="exact")`.
+
+    With `symmetry`, if the system has a `relabel`, the graph is the quotient: a node is an orbit, that is, a state and
+    all its renamings. It shows the state found first. An event may lead to a renaming of the state that its target
+    shows, except along the first edge to each node.
+
+    Attributes of the graph: `symmetry` (whether it is a quotient), `all_states` (number of states including renamings),
+    `network` (its kind, as text).
+
+    Raises TooManyStatesError, a ModelError, if there are more than `max_states` (None: no limit); a graph is never
+    truncated. Raises ModelError for a system that cannot be explored.
+    """
+    if not isinstance(symmetry, bool):
+        raise ModelError(f"symmetry must be True or False, not {symmetry!r}")
+    import networkx as nx  # slow to import
+
+    search = _explored(system, symmetry, max_states, progress)
+    claims = [Evaluator(p) for p in properties if p.kind is Kind.ALWAYS and p.over != "step"]
+    graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(
+        symmetry=search.symmetry.is_used, all_states=search.all_states, network=system.network.value
+    )
+    _fill(graph, Semantics(system), search.symmetry, claims)
+    if (graph.number_of_nodes(), graph.number_of_edges()) != (search.states, search.transitions):
+        search.symmetry.refuse("a state has more transitions than its renamings")
+    return graph
+
+
+def _explored(
+    system: System, symmetry: bool, max_states: int | None, progress: Callable[[Progress], None] | None
+) -> "ExactSearch":
+    from raftproof.engine.bfs.search import ExactSearch  # slow to import
+
+    search = ExactSearch(without_raising(system), (), Limits(max_states=max_states), progress, symmetry)
+    search.run()
+    if max_states is not None and search.states > max_states:
+        raise TooManyStatesError(search.states, max_states)
+    return search
+
+
+def without_raising(system: System) -> System:
+    careful = {id(process): CarefulProcess(process) for process in system.processes}
+    return replace(system, processes=[careful[id(process)] for process in system.processes])
+
+
+class CarefulProcess:
+    """A process without the steps that raise, as these would end the search early."""
+
+    def __init__(self, process: Process) -> None:
+        self._process = process
+        self.initial, self.inputs = process.initial, process.inputs
+
+    def step(self, state: Any, input: Any) -> Step | Deferral | None:
+        try:
+            return self._process.step(state, input)
+        except MemoryError:
+            raise
+        except Exception:
+            return DEFER
+
+
+def _fill(graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetry, claims: Sequence[Evaluator]) -> None:
+    states: list[GlobalState] = []
+    numbers: dict[GlobalState, int] = {}
+    edges = count()
+
+    def number(state: GlobalState, depth: int) -> int:
+        """Return the number of a state, which it shares with its renamings; add a node if it is new."""
+        if state not in numbers:
+            alike = (symmetry.state(state, names) for names in symmetry.permutations)
+            numbers[state] = next((numbers[other] for other in alike if other in numbers), len(states))
+            if numbers[state] == len(states):
+                violates = _violated(claims, symmetry, state)
+                graph.add_node(len(states), state=state, depth=depth, initial=not states, violates=violates)
+                states.append(state)
+        return numbers[state]
+
+    number(semantics.initial(), 0)
+    for source, state in enumerate(states):  # the list grows during the loop
+        node = graph.nodes[source]
+        for successor in semantics.successors(state):
+            after = successor.state
+            if after is None and RAISED not in node["violates"]:
+                node["violates"] = (*node["violates"], RAISED)
+            if after is not None and after != state:
+                graph.add_edge(source, number(after, node["depth"] + 1), key=next(edges), event=successor.event)
+
+
+def _violated(claims: Sequence[Evaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
+    renamed = [symmetry.state(state, names) for names in symmetry.permutations]
+    return tuple(claim.property.name for claim in claims if not all(map(claim.is_true_everywhere, renamed)))

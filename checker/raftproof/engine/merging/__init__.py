@@ -1,0 +1,1 @@
+"""The merging search (mode "merging"): states that look the same to the properties are explored as one."""

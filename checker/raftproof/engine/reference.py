@@ -1,0 +1,199 @@
+"""The reference explorer: a breadth-first search over plain values, simple enough to trust.
+
+Every other engine is tested against it. The first violation found has a shortest counterexample.
+"""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from itertools import pairwise
+
+from raftproof.budget import Limits, Watch
+from raftproof.engine.audit.determinism import Answers, remembered
+from raftproof.engine.audit.growth import GrowthDetector
+from raftproof.engine.monitor import Evaluator, Monitor
+from raftproof.engine.result import Counterexample, Event, GlobalState, Progress
+from raftproof.engine.semantics import Semantics, Successor
+from raftproof.engine.shrinking import counterexample, trapped
+from raftproof.model import Network, Property, System
+from raftproof.model.networks import size
+from raftproof.model.properties import RAISED
+
+WATCH_EVERY = 256
+
+
+class ReferenceSearch:
+    """One breadth-first search. Read the results from its fields after `run`."""
+
+    def __init__(
+        self,
+        system: System,
+        properties: Sequence[Property],
+        limits: Limits,
+        progress: Callable[[Progress], None] | None = None,
+    ) -> None:
+        self.semantics = Semantics(system)
+        self.monitor = Monitor(properties)
+        self.limits = limits
+        self.watch = Watch(limits, progress)
+        self.parents: dict[GlobalState, GlobalState | None] = {}
+        self.growth = GrowthDetector(self.semantics, limits)
+        self.transitions = self.stuck = 0
+        self.depth = 0
+        self.limit: str | None = None
+        self.visited_all = False
+        self.counterexample: Counterexample | None = None
+
+    def run(self) -> None:
+        """Explore until everything is visited, a property is violated, or a limit is reached."""
+        self._search()
+        if not self._is_over():
+            self.visited_all = True
+            self._check_recoverable()
+
+    @property
+    def states(self) -> int:
+        return len(self.parents)
+
+    @property
+    def all_states(self) -> int:
+        return len(self.parents)
+
+    @property
+    def local_transitions(self) -> int:
+        return self.semantics.local_transitions
+
+    @property
+    def local_states(self) -> int:
+        return len({local for state in self.parents for local in state.processes})
+
+    @property
+    def local_tuples(self) -> int:
+        return len({(state.processes, state.ghost) for state in self.parents})
+
+    def answers(self) -> Answers:
+        return remembered(self.semantics)
+
+    def _search(self) -> None:
+        initial = self.semantics.initial()
+        self.parents[initial] = None
+        broken = self.monitor.broken_by_state(initial, 0)
+        if broken is not None:
+            self.counterexample = self._path_to(initial, broken)
+        frontier = [initial]
+        depth = 0
+        while frontier and not self._is_over():
+            if depth == self.limits.max_depth:
+                self.limit = f"max_depth={depth}"
+                return
+            self.depth, depth = depth, depth + 1
+            self.growth.on_level(
+                self.monitor.combinations, self.states, depth, partial(self._path_to_fullest, frontier)
+            )
+            reached: list[GlobalState] = []
+            for position, state in enumerate(frontier):
+                if position % WATCH_EVERY == 0:
+                    waiting = len(frontier) - position + len(reached)
+                    self.limit = self.watch.limit_reached(len(self.parents), self.transitions, depth, waiting)
+                if self._is_over():
+                    return
+                before = self.transitions
+                self._expand(state, depth, reached)
+                self.stuck += self.transitions == before
+            frontier = reached
+
+    def _expand(self, state: GlobalState, depth: int, reached: list[GlobalState]) -> None:
+        for successor in self.semantics.successors(state):
+            broken = self._broken_by_step(state, successor, depth)
+            if broken is not None:
+                self.counterexample = self._path_to(state, broken, successor.event)
+                return
+            after = successor.state
+            if after is None or after == state:
+                continue
+            self.transitions += 1
+            if after in self.parents:
+                continue
+            if len(self.parents) == self.limits.max_states:
+                self.limit = f"max_states={self.limits.max_states}"
+                return
+            self.parents[after] = state
+            reached.append(after)
+            broken = self.monitor.broken_by_state(after, depth)
+            if broken is not None:
+                self.counterexample = self._path_to(after, broken)
+                return
+
+    def _broken_by_step(self, state: GlobalState, successor: Successor, depth: int) -> str | None:
+        if successor.error is not None:
+            return RAISED
+        if successor.step is None:
+            return None
+        pid, input, _ = successor.event
+        return self.monitor.broken_by_step(pid, state.processes[pid], input, successor.step, depth)
+
+    def _is_over(self) -> bool:
+        return self.limit is not None or self.counterexample is not None
+
+    def _check_recoverable(self) -> None:
+        predecessors = self._predecessors() if self.monitor.recoverable else {}
+        for evaluator in self.monitor.recoverable:
+            trap = self._trap(evaluator, predecessors)
+            if trap is not None and self.limit is None:
+                found = self._path_to(trap, evaluator.property.name)
+                has_goal = any(map(evaluator.is_true_somewhere, self.parents))
+                self.counterexample = trapped(found, self.semantics.system.network, has_goal)
+                return
+
+    def _after_loss(self, state: GlobalState) -> GlobalState:
+        """Return the state from which to search for the goal.
+
+        LOSSY_DUPLICATING has no loss events, so all messages are lost here at once. Searching from the empty network is
+        enough: a state with more messages has all its behaviours too.
+        """
+        is_set = self.semantics.system.network is Network.LOSSY_DUPLICATING
+        return state._replace(network=frozenset()) if is_set else state
+
+    def _predecessors(self) -> dict[GlobalState, list[GlobalState]]:
+        """Return the predecessors of every state that is reachable after a loss; stop at a limit."""
+        predecessors: dict[GlobalState, list[GlobalState]] = {self._after_loss(state): [] for state in self.parents}
+        unexplored = list(predecessors)
+        while unexplored and self.limit is None:
+            state = unexplored.pop()
+            for successor in self.semantics.successors(state):
+                after = successor.state
+                if after is not None and after not in predecessors:
+                    predecessors[after] = []
+                    unexplored.append(after)
+                if after is not None:
+                    predecessors[after].append(state)
+            if len(unexplored) % WATCH_EVERY == 0:
+                self.limit = self.watch.limit_reached(len(self.parents), self.transitions, self.depth, len(unexplored))
+            if self.limits.max_states is not None and len(predecessors) > self.limits.max_states:
+                self.limit = f"max_states={self.limits.max_states}"
+        return predecessors
+
+    def _trap(self, evaluator: Evaluator, predecessors: dict[GlobalState, list[GlobalState]]) -> GlobalState | None:
+        """Return the nearest state that cannot reach the goal after the loss, if there is one."""
+        can_reach = {state for state in predecessors if evaluator.is_true_somewhere(state)}
+        unexplored = list(can_reach)
+        while unexplored:
+            for before in predecessors[unexplored.pop()]:
+                if before not in can_reach:
+                    can_reach.add(before)
+                    unexplored.append(before)
+        return next((state for state in self.parents if self._after_loss(state) not in can_reach), None)
+
+    def _path_to_fullest(self, states: list[GlobalState]) -> list[Event]:
+        fullest = max(states, key=lambda state: size(self.semantics.system.network, state.network))
+        return list(self._path_to(fullest, "").events)
+
+    def _path_to(self, last: GlobalState, name: str, *final: Event) -> Counterexample:
+        """Return the path by which `last` was first reached, followed by `final`."""
+        states = [last]
+        while (parent := self.parents[states[-1]]) is not None:
+            states.append(parent)
+        events = [
+            next(successor.event for successor in self.semantics.successors(before) if successor.state == after)
+            for before, after in pairwise(reversed(states))
+        ]
+        return counterexample(self.semantics, name, [*events, *final])

@@ -1,0 +1,325 @@
+"""The semantics of a System in plain Python: the successors of one global state."""
+
+import math
+from collections.abc import Iterator
+from functools import cached_property
+from itertools import product
+from typing import Any, NamedTuple
+
+from raftproof.engine.result import Event, GlobalState
+from raftproof.model import (
+    DEFER,
+    FORBID,
+    START,
+    Deliver,
+    Envelope,
+    ModelError,
+    Network,
+    Process,
+    Send,
+    Step,
+    System,
+    Value,
+)
+from raftproof.model.equality import KnownValues
+from raftproof.model.networks import NETWORKS, Contents, after_drop, after_send, deliverable
+from raftproof.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
+
+
+class Successor(NamedTuple):
+    """A possible event in a state, and its result.
+
+    `step` is None for a lost message. `state` is None if the process raised `error`. If `state` equals the one before,
+    the step changed nothing and is not a transition.
+    """
+
+    event: Event
+    step: Step | None
+    state: GlobalState | None
+    error: Exception | None = None
+
+
+class Move(NamedTuple):
+    """The result of an input for one process under a ghost."""
+
+    event: Event
+    step: Step | None
+    ghost: Value = None
+    envelopes: tuple[Envelope, ...] = ()
+    error: Exception | None = None
+
+
+class Semantics:
+    """Computes the successors of global states. Caches the results of the system's functions.
+
+    Above `max_cached` results, the caches are cleared: long behaviours rarely return to the same state.
+
+    Every value of the model passes through here before an engine compares it. Raises ModelError if two values that may
+    be compared are equal, but not identical. Processes with different objects never share a cache.
+    """
+
+    def __init__(self, system: System, max_cached: float = math.inf) -> None:
+        self.system = system
+        self._network = NETWORKS[system.network]
+        self._may_lose = may_lose(system)
+        self._pids = range(len(system.processes))
+        self._max_cached = max_cached
+        behaviours = [id(process) for process in system.processes]
+        self.same_process = [behaviours.index(behaviour) for behaviour in behaviours]
+        self.cached_inputs: dict[tuple[int, Value], tuple[Value, ...]] = {}
+        self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
+        self.cached_moves: dict[tuple[int, Value, Value, Value], Move | None] = {}
+        self._states = {first: KnownValues("states") for first in self.same_process}
+        self._inputs = {first: KnownValues("inputs") for first in self.same_process}
+        self._messages = {link: KnownValues("messages") for link in product(self._states, repeat=2)}
+        self.ghosts = KnownValues("ghosts")
+        self._sends: dict[Value, tuple[Send, ...]] = {}  # many steps send the same, which is stored once
+        self._numbers: dict[Envelope, int] = {}
+        self._initial: GlobalState | None = None
+
+    @property
+    def local_transitions(self) -> int:
+        return len(self.cached_steps)
+
+    @cached_property
+    def starts(self) -> list[Step]:
+        """The initial state of each process, with its messages and outputs."""
+        starts = [execute_start(process, pid) for pid, process in enumerate(self.system.processes)]
+        for pid, start in enumerate(starts):
+            self.add_state(pid, start.state)
+            for envelope in self.envelopes(pid, start.sends):
+                self.add_message(envelope)
+        return starts
+
+    @property
+    def first_steps(self) -> list[tuple[int, Step]]:
+        """The starts that count as steps, with the input START: those with messages or outputs. Each has its pid."""
+        return [(pid, start) for pid, start in enumerate(self.starts) if start.sends or start.outputs]
+
+    def add_state(self, pid: int, state: Value) -> None:
+        self._states[self.same_process[pid]].add(state)
+
+    def add_message(self, envelope: Envelope) -> None:
+        to, sender, message = envelope
+        self._messages[self.same_process[to], self.same_process[sender]].add(message)
+
+    @property
+    def initial_messages(self) -> list[Envelope]:
+        return [envelope for pid, start in enumerate(self.starts) for envelope in self.envelopes(pid, start.sends)]
+
+    def initial(self) -> GlobalState:
+        if self._initial is None:
+            for envelope in self.initial_messages:
+                self._number(envelope)
+            network = after_send(self._network, frozenset(), self.initial_messages)
+            self._initial = GlobalState(tuple(start.state for start in self.starts), network, self._initial_ghost())
+        return self._initial
+
+    def _initial_ghost(self) -> Value:
+        scenario = self.system.scenario
+        if scenario is None:
+            return None
+        ghost = ghost_after(scenario.initial)
+        for pid, start in self.first_steps:
+            ghost = ghost_after(scenario.observe(ghost, pid, start.state, START, start))
+            if ghost is None:
+                raise ModelError(f"the scenario forbids the start of process {pid}: allow the input START")
+        return self.ghosts.add(ghost)
+
+    def successors(self, state: GlobalState) -> Iterator[Successor]:
+        """Yield all successors of a state, always in the same order."""
+        for pid, local in enumerate(state.processes):
+            for input in self.inputs(pid, local):
+                move = self.move(pid, local, input, state.ghost)
+                if move:
+                    yield self._after(state, move, state.network)
+        for envelope in sorted(deliverable(self._network, state.network), key=self._number):
+            to, sender, message = envelope
+            input = Deliver(sender, message)
+            move = self.move(to, state.processes[to], input, state.ghost)
+            if move or self._may_lose:
+                remaining = after_drop(self._network, state.network, envelope)
+            if move:
+                yield self._after(state, move, remaining)
+            if self._may_lose:
+                yield Successor(Event(to, input, lost=True), None, state._replace(network=remaining))
+
+    def _after(self, state: GlobalState, move: Move, network: Contents) -> Successor:
+        """Apply a move to the global state; `network` is without the delivered message."""
+        event, step, ghost, envelopes, error = move
+        if step is None:
+            return Successor(event, None, None, error)
+        pid, processes = event.pid, state.processes
+        if step.state != processes[pid]:
+            processes = (*processes[:pid], step.state, *processes[pid + 1 :])
+        if envelopes:
+            for envelope in envelopes:
+                self._number(envelope)
+            network = after_send(self._network, network, envelopes)
+        return Successor(event, step, GlobalState(processes, network, ghost))
+
+    def move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
+        """Return the result of an input under a ghost, None if it is disabled or forbidden."""
+        key = (pid, before, input, ghost)
+        try:
+            return self.cached_moves[key]
+        except KeyError:
+            if len(self.cached_moves) + len(self.cached_inputs) > self._max_cached:
+                self._clear_caches()
+            move = self.cached_moves[key] = self._new_move(pid, before, input, ghost)
+            return move
+
+    def _clear_caches(self) -> None:
+        for cache in (self.cached_inputs, self.cached_steps, self.cached_moves, self._sends):
+            cache.clear()
+        for known in (*self._states.values(), *self._inputs.values(), *self._messages.values(), self.ghosts):
+            known.clear()
+
+    def _new_move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
+        step = self.step(pid, before, input)
+        event = Event(pid, input)
+        scenario = self.system.scenario
+        if step is None:
+            return None
+        if isinstance(step, Exception):
+            is_forbidden = scenario is not None and noticing(scenario).forbids(ghost, pid, before, input)
+            return None if is_forbidden else Move(event, None, error=step)
+        after = ghost_after(scenario.observe(ghost, pid, before, input, step)) if scenario is not None else None
+        if scenario is not None and after is None:
+            return None
+        return Move(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
+
+    def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
+        """Return the step of a process, None for a disabled input, or the exception it raised."""
+        key = (self.same_process[pid], before, input)
+        try:
+            return self.cached_steps[key]
+        except KeyError:
+            pass
+        step = execute_step(self.system.processes[pid], before, input)
+        if isinstance(step, Step):
+            state = self._states[self.same_process[pid]].add_after(before, step.state)
+            step = Step(state, step.sends and self._stored(pid, step.sends), step.outputs)
+        self.cached_steps[key] = step
+        return step
+
+    def _stored(self, pid: int, sends: tuple[Send, ...]) -> tuple[Send, ...]:
+        for to, message in sends:
+            if to in self._pids:  # `envelopes` reports an unknown receiver
+                self.add_message(Envelope(int(to), pid, message))
+        return self._sends.setdefault((self.same_process[pid], sends), sends)
+
+    def inputs(self, pid: int, local: Value) -> tuple[Value, ...]:
+        key = (self.same_process[pid], local)
+        if key not in self.cached_inputs:
+            known = self._inputs[self.same_process[pid]]
+            self.cached_inputs[key] = tuple(map(known.add, execute_inputs(self.system.processes[pid], local)))
+        return self.cached_inputs[key]
+
+    def envelopes(self, sender: int, sends: tuple[Send, ...]) -> tuple[Envelope, ...]:
+        """Return the messages of a sender as envelopes. Raises ModelError for an unknown receiver."""
+        for send in sends:
+            if send.to not in self._pids:
+                raise ModelError(f"process {sender} sends to {send.to!r}: there is no such process")
+        return tuple([Envelope(to, sender, message) for to, message in sends])
+
+    def _number(self, envelope: Envelope) -> int:
+        """Number envelopes in the order of their first sending, which does not depend on hashes."""
+        return self._numbers.setdefault(envelope, len(self._numbers))
+
+
+def ghost_after(answer: Value) -> Value | None:
+    """Return the scenario's ghost after a step, None if it forbids the step.
+
+    Raises ModelError if it returned None: a forgotten `return` would forbid every step, and every property would hold.
+    """
+    if answer is None:
+        raise ModelError("the scenario returned None after a step: return the ghost, or FORBID to exclude the step")
+    require_hashable(answer, "the scenario")
+    return None if answer is FORBID else answer
+
+
+def may_lose(system: System) -> bool:
+    """Return whether losing a message is an event. On a set, it is just never delivered."""
+    return system.lossy and system.network is not Network.LOSSY_DUPLICATING
+
+
+def call_text(process: Process, method: str, *arguments: Any) -> str:
+    return f"{type(process).__name__}.{method}({', '.join(map(repr, arguments))})"
+
+
+def fault_of(step: Any) -> str | None:
+    """Return why the result of a process is not a valid Step."""
+    if not isinstance(step, Step):
+        return f"returned {step!r}: expected Step(state), Step(state, sends), None or DEFER"
+    if not is_hashable(step.state):
+        return f"returned the state {step.state!r}, {UNHASHABLE}"
+    for send in step.sends:
+        if not isinstance(send, Send):
+            return f"sends {send!r}: expected a tuple of Send(to, message)"
+        if not is_hashable(send):
+            return f"sends {send!r}, {UNHASHABLE}"
+    return None
+
+
+def execute_start(process: Process, pid: int) -> Step:
+    """Return the start of a process as a step. Raises ModelError if it is invalid."""
+    try:
+        start = process.initial(pid)
+        step = Step(start.state, tuple(start.sends), tuple(start.outputs)) if isinstance(start, Step) else Step(start)
+    except TypeError as error:
+        raise ModelError(f"{call_text(process, 'initial', pid)}: {describe(error)}") from error
+    if fault := fault_of(step):
+        raise ModelError(f"{call_text(process, 'initial', pid)} {fault}")
+    return step
+
+
+def execute_inputs(process: Process, state: Value) -> tuple[Value, ...]:
+    """Return the inputs of a process. Raises ModelError if they are invalid."""
+    inputs: Any = process.inputs(state)
+    if isinstance(inputs, str | bytes) or not hasattr(inputs, "__iter__"):
+        example = () if inputs is None else (inputs,)
+        raise ModelError(
+            f"{call_text(process, 'inputs', state)} returned {inputs!r}: expected a tuple, such as {example}"
+        )
+    listed = tuple(inputs)
+    if not is_hashable(listed):
+        raise ModelError(f"{call_text(process, 'inputs', state)} returned {listed!r}, {UNHASHABLE}")
+    return listed
+
+
+def execute_step(process: Process, before: Value, input: Value) -> Step | Exception | None:
+    """Return the process's step for an input, or the exception that it raised.
+
+    None means that the input is disabled or the message deferred. If the process ignores a delivery, return a step that
+    changes nothing. Sends and outputs are tuples, so they can be read more than once. Raises ModelError for an invalid
+    result.
+    """
+    try:
+        step = process.step(before, input)
+        if step is None:
+            return Step(before) if isinstance(input, Deliver) else None
+        if step is DEFER:
+            return None
+        if isinstance(step, Step) and not (type(step.sends) is type(step.outputs) is tuple):
+            step = Step(step.state, tuple(step.sends), tuple(step.outputs))
+    except MemoryError:
+        raise
+    except Exception as error:
+        return without_traceback(error)
+    if fault := fault_of(step):
+        raise ModelError(f"{call_text(process, 'step', before, input)} {fault}")
+    return step
+
+
+def without_traceback(error: Exception) -> Exception:
+    """Return the exception without its traceback.
+
+    A traceback keeps the frames of the search alive, with all their tables.
+    """
+    error.__cause__ = error.__context__ = None
+    return error.with_traceback(None)
+
+
+def describe(error: BaseException) -> str:
+    return f"{type(error).__name__}: {error}"

@@ -1,0 +1,1 @@
+"""Random walks through systems that are too large to explore."""

@@ -1,0 +1,161 @@
+"""Symmetry: states that differ only in the names of the processes are explored once."""
+
+from collections.abc import Iterator
+from functools import cache
+from itertools import chain, permutations, product
+from math import factorial, prod
+from typing import Any, NoReturn
+
+from raftproof.engine.result import Event, GlobalState
+from raftproof.model import Deliver, Envelope, ModelError, Network, Send, Step, System, Value
+from raftproof.model.networks import NETWORKS, Contents, after_send
+
+Permutation = tuple[int, ...]
+"""The process with pid i is renamed to permutation[i]."""
+
+REMEDY = (
+    "but relabel declares the processes interchangeable: give the system no relabel, or explore with symmetry=False"
+)
+
+MAX_RENAMINGS = 1 << 16
+"""The tables store the number of a renaming in 16 bits."""
+
+MAX_PROBES = 23
+"""Up to this many other renamings, those of four processes, each step is executed under all of them."""
+
+
+class AsymmetryError(ModelError):
+    """The processes are not interchangeable."""
+
+
+def compose(second: Permutation, first: Permutation) -> Permutation:
+    """Return the renaming that does `first`, then `second`."""
+    return tuple(second[pid] for pid in first)
+
+
+@cache
+def inverse(permutation: Permutation) -> Permutation:
+    """Return the renaming that undoes this one."""
+    return tuple(permutation.index(pid) for pid in range(len(permutation)))
+
+
+def groups_of(system: System) -> list[list[int]]:
+    """Return the pids of each process object."""
+    groups: dict[int, list[int]] = {}
+    for pid, process in enumerate(system.processes):
+        groups.setdefault(id(process), []).append(pid)
+    return list(groups.values())
+
+
+def generators(system: System) -> Iterator[Permutation]:
+    """Yield renamings from which all others can be composed: an exchange and a rotation in each group."""
+    for group in groups_of(system):
+        for cycle in dict.fromkeys((tuple(group[:2]), tuple(group))) if len(group) > 1 else ():
+            moved = dict(zip(cycle, (*cycle[1:], cycle[0]), strict=True))
+            yield tuple(moved.get(pid, pid) for pid in range(len(system.processes)))
+
+
+def renamings(system: System) -> Iterator[Permutation]:
+    """Yield the renamings that exchange only pids with the same process object. Raises ModelError for too many."""
+    groups = groups_of(system)
+    if (count := prod(factorial(len(group)) for group in groups)) > MAX_RENAMINGS:
+        raise ModelError(
+            f"the processes have {count:,} renamings, more than {MAX_RENAMINGS:,}: explore without symmetry"
+        )
+    for images in product(*map(permutations, groups)):
+        yield tuple(to for _, to in sorted(zip(chain(*groups), chain(*images), strict=True)))
+
+
+class Symmetry:
+    """All renamings of a system's processes; only the identity if symmetry is not used.
+
+    The identity is number 0 in `permutations`. Every step is executed again under `step_probes`: the numbers of all
+    other renamings of a small system, and of all exchanges of two processes in a larger one. With `tells_steps_apart`,
+    predicates over steps may depend on process names, so all renamings are used. After a search,
+    `raftproof.engine.audit.orbits` verifies the others.
+    """
+
+    def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
+        count = len(system.processes)
+        identity = tuple(range(count))
+        self._system = system
+        self.is_used = wanted and system.relabel is not None and len(set(map(id, system.processes))) < count
+        self.permutations = sorted(renamings(system)) if self.is_used else [identity]
+        self.number_of = {permutation: number for number, permutation in enumerate(self.permutations)}
+        self._products: dict[int, list[int]] = {}
+        everything = [*range(1, len(self.permutations))]
+        exchanges = [n for n in everything if sum(pid != to for pid, to in enumerate(self.permutations[n])) == 2]
+        self.step_probes = everything if tells_steps_apart or len(everything) <= MAX_PROBES else exchanges
+        self.probes_all = self.step_probes == everything
+        self.generators = list(generators(system)) if self.is_used else []
+
+    def products(self, first: int) -> list[int]:
+        """Return the numbers of the compositions of renaming `first` with each renaming after it."""
+        if first not in self._products:
+            done = self.permutations[first]
+            self._products[first] = [self.number_of[compose(second, done)] for second in self.permutations]
+        return self._products[first]
+
+    def value(self, value: Any, permutation: Permutation) -> Any:
+        if self._system.relabel is None or permutation == self.permutations[0]:
+            return value
+        if isinstance(value, Deliver):
+            return Deliver(permutation[value.sender], self._system.relabel(value.message, permutation))
+        return self._system.relabel(value, permutation)
+
+    def envelope(self, envelope: Envelope, permutation: Permutation) -> Envelope:
+        to, sender, message = envelope
+        return Envelope(permutation[to], permutation[sender], self.value(message, permutation))
+
+    def event(self, event: Event, permutation: Permutation) -> Event:
+        return Event(permutation[event.pid], self.value(event.input, permutation), event.lost)
+
+    def state(self, state: GlobalState, permutation: Permutation) -> GlobalState:
+        """Rename the processes in a global state: the state of pid i becomes that of pid permutation[i]."""
+        processes = tuple(self.value(state.processes[pid], permutation) for pid in inverse(permutation))
+        network = self._contents(state.network, permutation)
+        return GlobalState(processes, network, self.value(state.ghost, permutation))
+
+    def _contents(self, contents: Contents, names: Permutation) -> Contents:
+        match self._system.network:
+            case Network.LOSSY_DUPLICATING:
+                return frozenset(self.envelope(envelope, names) for envelope in contents)
+            case Network.UNORDERED:
+                return frozenset((self.envelope(envelope, names), count) for envelope, count in contents)
+            case Network.ORDERED:
+                return frozenset(
+                    ((names[to], names[sender]), tuple(self.value(message, names) for message in messages))
+                    for (to, sender), messages in contents
+                )
+
+    def verify_initial(self, initial: GlobalState) -> None:
+        """Raise ModelError unless the initial state is the same under every renaming."""
+        if any(self.state(initial, self.permutations[number]) != initial for number in self.step_probes):
+            self.refuse("the processes start differently")
+
+    def verify_inputs(self, pid: int, local: Value, inputs: tuple[Value, ...]) -> None:
+        """Raise ModelError unless a renamed process has the same inputs, renamed."""
+        for permutation in [self.permutations[number] for number in self.step_probes]:
+            renamed = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
+            if renamed != {self.value(input, permutation) for input in inputs}:
+                self.refuse(f"process {pid} in {local!r} has other inputs than its renamings")
+
+    def refuse(self, text: str) -> NoReturn:
+        """Raise ModelError: the processes are not interchangeable."""
+        raise AsymmetryError(f"{text}; {REMEDY}")
+
+    def is_renamed(self, step: Step | None, permutation: Permutation, renamed: Step | None) -> bool:
+        """Return whether the second step is the renamed first one, ignoring irrelevant order."""
+        if step is None or renamed is None:
+            return step is renamed
+        sends = tuple([Send(permutation[to], self.value(message, permutation)) for to, message in step.sends])
+        step = Step(self.value(step.state, permutation), sends)
+        if sends == renamed.sends:
+            return step.state == renamed.state
+        return comparable(step, self._system.network) == comparable(renamed, self._system.network)
+
+
+def comparable(step: Step, network: Network) -> tuple[Value, Contents]:
+    """Return the state and messages of a step, without a message order that has no effect."""
+    envelopes = (Envelope(to, 0, message) for to, message in step.sends)
+    return step.state, after_send(NETWORKS[network], frozenset(), envelopes)

@@ -1,0 +1,1 @@
+"""The model as tables of numbers, which all compiled searches share."""

@@ -1,0 +1,20 @@
+"""Judge whether the histories of a store's clients are linearizable."""
+
+from raftproof.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
+from raftproof.history.judge import HistoryJudgement, judge_history
+from raftproof.history.models.base import KeyValue, Model, Register
+from raftproof.history.refusals import Refusal
+
+__all__ = [
+    "UNKNOWN",
+    "ClientCall",
+    "ClientEvent",
+    "ClientHistory",
+    "HistoryJudgement",
+    "KeyValue",
+    "Model",
+    "Operation",
+    "Refusal",
+    "Register",
+    "judge_history",
+]

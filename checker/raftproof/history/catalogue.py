@@ -1,0 +1,84 @@
+"""The formats of histories, and the models that judge them."""
+
+import re
+from collections.abc import Callable, Hashable, Iterator
+from dataclasses import dataclass
+
+from raftproof.history.events import ClientEvent, ClientHistory
+from raftproof.history.formats import jepsen
+from raftproof.history.formats.edn import edn_value
+from raftproof.history.formats.json_lines import json_text, json_value, read_json_history
+from raftproof.history.models import workloads
+from raftproof.history.models.base import KeyValue, Model, Register
+from raftproof.history.models.etcd import Etcd
+from raftproof.history.transactions import ListAppend, MultiRegister, ReadWriteRegister
+from raftproof.history.values import text_of
+from raftproof.lines import Lines
+from raftproof.model import ModelError
+
+
+@dataclass(frozen=True)
+class HistoryFormat:
+    """A format: its title, its reader and its default model. The reader may also add facts to the history.
+
+    `value` parses a single value, and raises ValueError if it is invalid; `text` writes one.
+    """
+
+    title: str
+    read: Callable[[Lines, ClientHistory], Iterator[ClientEvent]]
+    model: str
+    value: Callable[[str], Hashable] = edn_value
+    text: Callable[[Hashable], str] = text_of
+
+
+FORMATS: dict[str, HistoryFormat] = {
+    "jepsen": HistoryFormat("register log printed by Jepsen", jepsen.read_register_log, "register"),
+    "porcupine": HistoryFormat("key-value log of Porcupine's test data", jepsen.read_key_value_log, "keyvalue"),
+    "edn": HistoryFormat("history.edn of Jepsen, Maelstrom or Knossos", jepsen.read_edn_history, "register"),
+    "text": HistoryFormat("history.txt or jepsen.log", jepsen.read_text_history, "register"),
+    "jepsen-json": HistoryFormat("Jepsen's events in JSON", jepsen.read_jepsen_json, "register", json_value, json_text),
+    "json": HistoryFormat(
+        "lines of JSON, see docs/reference/histories.md", read_json_history, "etcd", json_value, json_text
+    ),
+}
+
+MODELS: dict[str, Callable[[str], Model]] = {
+    "register": lambda form: Register(),
+    "keyvalue": lambda form: KeyValue("" if form == "porcupine" else None),
+    "etcd": lambda form: Etcd(),
+    "multi-register": lambda form: MultiRegister(),
+    "mutex": lambda form: workloads.Mutex(),
+    "counter": lambda form: workloads.Counter(0),
+    "queue": lambda form: workloads.Queue(()),
+    "set": lambda form: workloads.GrowingSet(frozenset()),
+    "bank": lambda form: workloads.Bank(None),
+    "overdraft-bank": lambda form: workloads.OverdraftBank(None),
+    "list-append": lambda form: ListAppend(),
+    "rw-register": lambda form: ReadWriteRegister(),
+}
+"""The models by name; a model may depend on the format. To add a model, write a `Model` and add a row here."""
+
+ALIASES = {
+    "cas-register": "register", "lin-kv": "register", "fifo-queue": "queue", "set-full": "set", "g-set": "set",
+    "txn-list-append": "list-append", "txn-rw-register": "rw-register",
+}  # fmt: skip
+"""Other names of the models in Jepsen, Knossos and Maelstrom."""
+
+
+def require_names(form: str | None, model: object) -> None:
+    if form is not None and form not in FORMATS:
+        raise ModelError(f"unknown format {form!r}: expected one of {', '.join(FORMATS)}")
+    if isinstance(model, str) and ALIASES.get(model, model) not in MODELS:
+        raise ModelError(f"unknown model {model!r}: expected one of {', '.join(MODELS)}")
+
+
+def format_of(lines: Lines) -> str:
+    """Return the format that the first line shows."""
+    line = lines.peek().strip()
+    if jepsen.REGISTER_LINE.fullmatch(line):
+        return "jepsen"
+    if jepsen.PORCUPINE_LINE.fullmatch(line):
+        return "porcupine"
+    if re.match(r'\[?\s*\{\s*"', line) or (line == "[" and ".json" in lines.name):
+        return "jepsen-json" if line[0] == "[" or re.match(r'\{[^{]*"index"\s*:', line) else "json"
+    return "edn" if line[:1] in "[({#;" else "text"

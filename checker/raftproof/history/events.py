@@ -1,0 +1,223 @@
+"""Histories: the requests of clients and their responses, in order."""
+
+from collections import Counter
+from collections.abc import Hashable, Iterable, Iterator
+from dataclasses import dataclass, field, replace
+from enum import Enum
+from typing import Any, Literal, get_args
+
+from raftproof.history.values import same, short_text, text_of
+from raftproof.judgement import UnreadableError
+
+EventType = Literal["invoke", "ok", "fail", "info"]
+
+EVENT_TYPES = get_args(EventType)
+
+NO_OPERATIONS = "the history has no operations"
+
+
+class Unknown(Enum):
+    """The result of an operation whose client received no response."""
+
+    UNKNOWN = "unknown"
+
+    def __str__(self) -> str:
+        return "?"
+
+
+UNKNOWN = Unknown.UNKNOWN
+
+SILENT = frozenset({"write", "put", "append", "delete", "add", "acquire", "release", "enqueue", "transfer"})
+"""Functions that may have no result."""
+
+
+@dataclass(frozen=True)
+class Operation:
+    """A request of a client: a function, its argument, and a key if the store has keys."""
+
+    function: str
+    key: Hashable | None = None
+    value: Hashable | None = None
+
+    def __str__(self) -> str:
+        return " ".join([self.function, *(text_of(part) for part in (self.key, self.value) if part is not None)])
+
+
+@dataclass(slots=True)
+class ClientEvent:
+    """One line of a history: a process invokes an operation or completes it.
+
+    The types of completions are `ok` (it took effect, with `result`), `fail` (it did not take effect) and `info`
+    (unknown: it may take effect at any later time, or never). `is_stale` marks reads that may return old data, such as
+    etcd's serializable reads. `line` is 0 for events without a file. `time` only matters if it goes back. `error` is
+    the reason of a `fail`; it counts if it shows the state of the store, like "key-does-not-exist".
+    """
+
+    type: EventType
+    process: Hashable
+    function: str
+    key: Hashable | None = None
+    value: Hashable | None = None
+    result: Hashable | None = None
+    time: float | None = None
+    line: int = 0
+    is_stale: bool = False
+    error: Any = None
+
+
+@dataclass(slots=True, unsafe_hash=True)
+class ClientCall:
+    """An operation from its invocation to its completion. `completed` is None without a known result.
+
+    Positions count the events of the history from 0; `invoked` and `completed` are positions. The judge moves
+    `invoked` back for a read that `is_stale`, even below 0.
+    """
+
+    number: int
+    process: Hashable
+    operation: Operation
+    result: Hashable | Unknown
+    invoked: int
+    completed: int | None
+    line: int
+    completion_line: int = 0
+    is_stale: bool = False
+
+    def __str__(self) -> str:
+        return f"process {process_text(self.process)}: {self.summary}{' (may be stale)' if self.is_stale else ''}"
+
+    @property
+    def summary(self) -> str:
+        """The request and its result as text."""
+        if self.operation.function == "txn" and isinstance(self.result, tuple):
+            return f"txn {short_text(self.result)}"  # the result repeats the request
+        is_silent = self.result is None and self.operation.function in SILENT
+        return str(self.operation) if is_silent else f"{self.operation} -> {short_text(self.result)}"
+
+
+def process_text(process: Hashable) -> str:
+    return process if isinstance(process, str) else text_of(process)
+
+
+@dataclass
+class ClientHistory:
+    """All operations of a history.
+
+    `calls` may have taken effect or have a result, `failed` have neither. `refused` counts the `calls` whose result is
+    the reason of a failure, `unfinished` the operations without a completion, and `notes` other events. `initial` is
+    the initial value of the store in the form of its model, if it is known.
+    """
+
+    name: str
+    calls: list[ClientCall] = field(default_factory=list)
+    failed: list[ClientCall] = field(default_factory=list)
+    refused: int = 0
+    unfinished: int = 0
+    events: int = 0
+    notes: Counter[str] = field(default_factory=Counter)
+    initial: Any = UNKNOWN
+    independent: bool | None = None
+    """Whether Jepsen's values are pairs [key value]; None lets the reader decide."""
+    assumptions: list[str] = field(default_factory=list)
+    times: list[Any] = field(default_factory=list)
+    """The time of each event, or None."""
+
+    def add(self, invoked: int, invocation: ClientEvent, position: int, completion: ClientEvent | None) -> None:
+        """Add an operation. `invoked` and `position` are the positions of its events."""
+        kind = completion.type if completion else "info"
+        calls = self.failed if kind == "fail" else self.calls
+        calls.append(
+            ClientCall(
+                0,
+                invocation.process,
+                Operation(invocation.function, invocation.key, invocation.value),
+                completion.result if completion and kind == "ok" else UNKNOWN,
+                invoked,
+                position if kind == "ok" else None,
+                invocation.line,
+                completion.line if completion else 0,
+                invocation.is_stale,
+            )
+        )
+
+
+def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHistory:
+    """Pair every completion with its invocation, and add them to a history. Open operations have an unknown outcome.
+
+    Raises UnreadableError, with the line, for an event that does not match the earlier ones.
+    """
+    pending: dict[Hashable, tuple[int, ClientEvent]] = {}
+    for event in events:
+        try:
+            if event.type not in EVENT_TYPES:
+                raise ValueError(f"invalid type {event.type!r}: expected {', '.join(EVENT_TYPES)}")
+            if event.type != "invoke":
+                history.add(*invocation_of(event, pending), history.events, event)
+            elif event.process in pending:
+                before = pending[event.process][1]
+                raise ValueError(
+                    f"process {process_text(event.process)} invokes {event.function} before its {before.function} of "
+                    f"line {before.line} has completed: a process can only have one operation at a time"
+                )
+            else:
+                pending[event.process] = (history.events, event)
+        except ValueError as error:
+            raise UnreadableError(history.name, event.line, str(error)) from error
+        history.events += 1
+        history.times.append(event.time)
+    history.unfinished = len(pending)
+    for invoked, event in pending.values():
+        history.add(invoked, event, history.events, None)
+    history.calls = numbered(history.calls)
+    return history
+
+
+def numbered(calls: Iterable[ClientCall]) -> list[ClientCall]:
+    """Sort operations by their invocations, and set their numbers."""
+    ordered = sorted(calls, key=lambda call: call.invoked)
+    for number, call in enumerate(ordered):
+        call.number = number
+    return ordered
+
+
+def in_order_of_time(history: ClientHistory) -> ClientHistory | None:
+    """Return a history with its events sorted by time. None if they are sorted, or the times are unusable."""
+    times = history.times
+    if None in times or times == sorted(times):
+        return None
+    spans = [(times[call.invoked], times[call.completed]) for call in history.calls if call.completed is not None]
+    if all(start == end for start, end in spans) or any(end < start for start, end in spans):
+        return None  # the completions only repeat the times of their invocations, or a clock was set back
+    positions = {old: new for new, old in enumerate(sorted(range(len(times)), key=times.__getitem__))}
+
+    def moved(call: ClientCall) -> ClientCall:
+        completed = None if call.completed is None else positions[call.completed]
+        return replace(call, invoked=positions[call.invoked], completed=completed)
+
+    return replace(history, calls=numbered(map(moved, history.calls)), failed=list(map(moved, history.failed)))
+
+
+def invocation_of(event: ClientEvent, pending: dict[Hashable, tuple[int, ClientEvent]]) -> tuple[int, ClientEvent]:
+    """Remove and return the invocation that an event completes. Raises ValueError if it does not match."""
+    if event.process not in pending:
+        raise ValueError(f"{event.type} {event.function}: process {process_text(event.process)} has no open operation")
+    invoked, invocation = pending.pop(event.process)
+    for name in ("function", "key", "value"):
+        ours, theirs = getattr(invocation, name), getattr(event, name)
+        if theirs is not None and theirs is not ours and not same(ours, theirs):
+            raise ValueError(
+                f"process {process_text(event.process)} completes {text_of(theirs)}, but invoked {text_of(ours)} "
+                f"in line {invocation.line}"
+            )
+    return invoked, invocation
+
+
+def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
+    """Yield the operations of the history up to an event, without later results."""
+    for call in calls:
+        if call.invoked <= position:
+            yield forgotten(call) if call.completed is not None and call.completed > position else call
+
+
+def forgotten(call: ClientCall) -> ClientCall:
+    return replace(call, result=UNKNOWN, completed=None)

@@ -1,0 +1,320 @@
+"""The formats of Jepsen, Knossos and Porcupine.
+
+The register logs that Jepsen printed:
+
+    INFO  jepsen.util - 3 <tab> :invoke <tab> :cas <tab> [1 4]
+
+`:fail :cas` means that the register did not have the old value. A read that timed out has no result.
+
+The key-value logs in Porcupine's test data, with get, put and append; an unwritten key has the empty string:
+
+    {:process 9, :type :invoke, :f :append, :key "0", :value "x 9 0 y"}
+
+Histories in EDN: one vector of maps, or just the maps, with :process, :type, :f, :value, and maybe :key and :time. The
+values of independent keys are pairs [key value] (jepsen.independent). `:fail` only means that the operation had no
+effect; a compare-and-set found another value only if its :error says so. Events whose process is not a number, such as
+the nemesis, are not from clients. The same events may be written as JSON, or as the lines of history.txt and
+jepsen.log.
+"""
+
+import json
+import re
+from collections.abc import Hashable, Iterable, Iterator, Sequence
+from decimal import Decimal
+from fractions import Fraction
+from itertools import count
+from typing import Any
+
+from raftproof.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
+from raftproof.history.formats.edn import EdnReader, edn_value
+from raftproof.history.refusals import refusal_of
+from raftproof.history.values import (
+    Name,
+    json_object,
+    name_of,
+    number_of,
+    same,
+    short_text,
+    text_of,
+    to_hashable,
+)
+from raftproof.lines import Lines
+
+REGISTER_LINE = re.compile(
+    r"INFO\s+jepsen\.util\s+-\s+(\d{1,18})\s+:(invoke|ok|fail|info)\s+:(read|write|cas)\s+(.*\S)\s*"
+)
+VALUE = re.compile(r"nil|-?\d{1,18}")
+PAIR = re.compile(r"\[(-?\d{1,18}) (-?\d{1,18})\]")
+TIMED_OUT = ":timed-out"
+WITHOUT_OUTCOME = {("info", "write"), ("info", "cas"), ("info", "read"), ("fail", "read")}
+
+TEXT_LINE = re.compile(r"(?:.*? jepsen\.[\w.-]+:? (?:- )?)?((?:\d+|:nemesis)\s+:(?:invoke|ok|fail|info)\s.*)")
+DAMAGED_TEXT_LINE = re.compile(
+    r"\s:(invoke|ok|fail|info)\s+:({})(\s|$)|\t:(invoke|ok|fail|info)(\t|$)".format(
+        "|".join(["read", "get", "cas", "txn", "dequeue", "drain", *SILENT])
+    )
+)
+PORCUPINE_LINE = re.compile(
+    r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
+)
+
+READS = frozenset({"read", "get", "dequeue", "drain"})
+"""Functions whose completion has its result in :value."""
+
+FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index"})
+"""The keys of an event that matter."""
+
+Fields = dict[str | None, Any]
+
+JSON = json.JSONDecoder(
+    object_pairs_hook=json_object,
+    parse_float=number_of,
+    parse_constant=lambda text: Name(f"##{text}".removesuffix("inity")),  # as in EDN; a float NaN never equals itself
+)
+
+
+def shortened(text: str) -> str:
+    return repr(text if len(text) <= 60 else text[:57] + "...")
+
+
+def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a log of Jepsen. Raises UnreadableError, with the line, for an invalid event."""
+    history.assumptions.append("a failed cas found another value (with --format text, it only had no effect)")
+    for line in filter(str.strip, lines):
+        read = REGISTER_LINE.fullmatch(line)
+        if not read:
+            raise lines.error(f"invalid event of a Jepsen register log: {shortened(line)}")
+        yield register_event(lines, int(read[1]), read[2], read[3], read[4])  # type: ignore[arg-type]
+
+
+def register_event(lines: Lines, process: int, kind: EventType, function: str, text: str) -> ClientEvent:
+    value: int | tuple[int, int] | None = None
+    if text == TIMED_OUT:
+        if (kind, function) not in WITHOUT_OUTCOME:
+            raise lines.error(f":{kind} :{function} cannot be {TIMED_OUT}")
+        return ClientEvent(kind, process, function, line=lines.number)
+    if function == "cas":
+        pair = PAIR.fullmatch(text)
+        if not pair:
+            raise lines.error(f":cas needs [old new], not {shortened(text)}")
+        value = (int(pair[1]), int(pair[2]))
+    elif not VALUE.fullmatch(text):
+        raise lines.error(f":{function} needs a number or nil, not {shortened(text)}")
+    elif text != "nil":
+        value = int(text)
+    if (kind, function) == ("fail", "cas"):
+        return ClientEvent(kind, process, function, value=value, line=lines.number, error="mismatch")
+    return with_result(lines, ClientEvent(kind, process, function, value=value, line=lines.number))
+
+
+def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a history in EDN, and count others, such as those of Jepsen's nemesis.
+
+    Raises UnreadableError, with the line, for an invalid event.
+    """
+    reader = EdnReader(lines)
+    return events_of(lines, history, ((reader.line, item) for item in reader.items()))
+
+
+def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
+
+    def items() -> Iterator[tuple[int, Any]]:
+        text = "\n".join(lines).rstrip()
+        gap = re.compile(r"[^\s,]")
+        line, start = skipped + 1, 0
+        end = text.index("[") + 1 if text.lstrip().startswith("[") and text.endswith("]") else 0
+        text = text[:-1] if end else text
+        numbers, is_one_line = count(1), "\n" not in text
+        if is_one_line:
+            history.assumptions.append("a line for each event: the file has only one, so this report counts events")
+        while found := gap.search(text, end):
+            line, start = line + text.count("\n", start, found.start()), found.start()
+            try:
+                item, end = JSON.raw_decode(text, start)
+                to_hashable(item)
+            except (ValueError, RecursionError) as error:
+                raise lines.error(f"invalid JSON: {error}", line) from error
+            if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
+                raise lines.error('"revision" and "serializable" need --format json, with one object a line', line)
+            yield next(numbers) if is_one_line else line, item
+
+    skipped = max(0, lines.number - 1)
+    return events_of(lines, history, items())
+
+
+def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of history.txt or jepsen.log: process, type, function, value and maybe an error."""
+
+    def items() -> Iterator[tuple[int, Any]]:
+        is_history = False
+        for line in filter(str.strip, lines):
+            found = TEXT_LINE.fullmatch(line.lstrip())
+            is_history |= bool(found)
+            if not found and DAMAGED_TEXT_LINE.search(line):
+                raise lines.error(f"expected a process, a type, a function and a value, not {shortened(line)}")
+            if not found or found[1].startswith(":"):
+                history.notes["lines that are no events of clients"] += 1
+                continue
+            try:
+                columns: Any = edn_value("[{}]".format(" ".join(found[1].split("\t")[:4])))
+            except ValueError as error:
+                raise lines.error(str(error)) from error
+            if len(columns) < 4:
+                raise lines.error(f"the event has no value: {shortened(line)}")
+            event = dict(zip(("process", "type", "f", "value"), columns, strict=False))
+            yield lines.number, event | {"error": columns[4] if len(columns) == 5 else error_column(found[1])}
+        if not is_history:
+            raise lines.error(NO_OPERATIONS, 0)
+
+    return events_of(lines, history, items())
+
+
+def error_column(event: str) -> Hashable:
+    """Return the fifth column of an event whose columns are separated by tabs. It is not always EDN."""
+    text = "\t".join(event.split("\t")[4:]).strip()
+    try:
+        return edn_value(text) if text.startswith((":", "[", "{", '"')) else text
+    except ValueError:
+        return text.lstrip("[").partition(" ")[0].removeprefix(":")
+
+
+def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, Any]]) -> Iterator[ClientEvent]:
+    """Yield the events in Jepsen's maps, which are given with their lines."""
+    events = list(filter(None, (edn_event(lines, history, line, fields) for line, fields in indexed(lines, items))))
+    has_keys = are_independent(events) if history.independent is None else history.independent
+    if has_keys:
+        history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
+    for event in events:
+        is_reason = event.type in ("fail", "info") and not is_pair(event.value)
+        if has_keys and not is_reason and (event.value is not None or event.type == "invoke"):
+            pair: Any = event.value
+            if not is_pair(pair):
+                problem = f"expected a value [key value] as in other operations, not {short_text(pair, 60)}"
+                raise lines.error(problem, event.line)
+            if event.key is not None and not same(event.key, pair[0]):
+                raise lines.error(f"the :key {short_text(event.key, 60)} differs from that in the :value", event.line)
+            event.key, event.value = pair
+        yield with_result(lines, event)
+
+
+def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events of a log of Porcupine: EDN whose keys and values are strings."""
+
+    def events() -> Iterator[ClientEvent]:
+        while found := PORCUPINE_LINE.fullmatch(lines.peek()):  # ten times as fast as the reader of EDN
+            next(iter(lines))
+            process, kind, function, key, value = found.groups()
+            yield with_result(lines, ClientEvent(kind, int(process), function, key, value, line=lines.number))  # type: ignore[arg-type]
+        yield from read_edn_history(lines, history)
+
+    for event in events():
+        shown = event.result if event.function == "get" else event.value
+        needs_text = event.type == "ok" or (event.type == "invoke" and event.function != "get")
+        if not isinstance(event.key, str) or (needs_text and not isinstance(shown, str)):
+            problem = f"the key and the value of {event.function} must be strings"
+            raise lines.error(f"invalid event of a Porcupine key-value log: {problem}", event.line)
+        if event.type == "ok" and event.value == "":
+            event.value = None  # Porcupine's responses to writes need not repeat the value
+        yield event
+
+
+def indexed(lines: Lines, items: Iterable[tuple[int, Any]]) -> Iterator[tuple[int, Fields]]:
+    """Yield the fields of events with their lines. Raises UnreadableError if their :index goes back."""
+    latest = None
+    for line, item in items:
+        fields = fields_of(lines, line, item)
+        if type(index := fields.get("index")) is int and index >= 0:  # Jepsen writes -1 for no index
+            if latest is not None and index < latest:
+                raise lines.error(f"the :index goes back from {latest} to {index}: sort the events by :index", line)
+            latest = index
+            # The index states the order. Jepsen's threads take their times a moment earlier, so these may go back.
+            fields.pop("time", None)
+        yield line, fields
+
+
+def fields_of(lines: Lines, line: int, item: Any) -> Fields:
+    """Return the fields of an event by their names."""
+    if not isinstance(item, dict):
+        raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
+    fields = {name_of(key): to_hashable(value) for key, value in item.items()}
+    if len(fields) < len(item) and sum(name_of(key) in FIELDS for key in item) > len(FIELDS & fields.keys()):
+        raise lines.error('an event has a duplicate key, such as :value and "value"', line)
+    return fields
+
+
+def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -> ClientEvent | None:
+    """Return the event in a map, with its :value unchanged. None if it is not from a client."""
+    value = fields.get("value")
+    has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
+    if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
+        fields["f"] = "txn"
+    missing = [name for name in ("process", "type", "f") if name not in fields]
+    if missing:
+        raise lines.error(f"an event needs :process, :type and :f, but this one has no :{', :'.join(missing)}", line)
+    process, kind, function = fields["process"], name_of(fields["type"]), name_of(fields["f"])
+    if kind not in EVENT_TYPES:
+        expected = ", :".join(EVENT_TYPES)
+        raise lines.error(f"invalid :type {text_of(fields['type'])}: expected :{expected}", line)
+    if isinstance(process, bool) or not isinstance(process, int):
+        if kind != "info" and name_of(process) != "nemesis":
+            raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
+        history.notes[f"events of {text_of(process)}, which is no client"] += 1
+        return None
+    if function is None:
+        raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)
+    if function == "cas" and isinstance(value, tuple) and len(value) == 3:
+        value = value[0], value[1:]
+    event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
+    event.error = fields.get("error")
+    event.time = fields["time"] if type(fields.get("time")) in (int, float, Decimal, Fraction) else None
+    return event
+
+
+def is_pair(value: Any) -> bool:
+    return isinstance(value, tuple) and len(value) == 2
+
+
+def are_independent(events: Sequence[ClientEvent]) -> bool:
+    """Return whether the values of a history are pairs [key value]."""
+    requests = [event for event in events if event.type == "invoke" and event.key is None]
+    for event in requests:
+        if (shown := shows_keys(event)) is not None:
+            return shown
+    # All reads already have their results. Without writes, the pairs may be balances.
+    return all(is_pair(event.value) for event in requests) and len({e.function in READS for e in requests}) == 2
+
+
+def shows_keys(event: ClientEvent) -> bool | None:
+    """Return whether the values of a history are pairs [key value]; None if this event does not show it."""
+    value: Any = event.value
+    if event.function in (*READS, "acquire", "release"):
+        return is_pair(value) and (has_nil(value[1]) or None)
+    if event.function == "txn":
+        return is_pair(value) and not isinstance(value[0], tuple)
+    return is_pair(value) and is_pair(value[1]) if event.function == "cas" else None
+
+
+def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
+    """Return an event after moving the result, or the reason of a failure, out of its value."""
+    is_request = event.function == "cas" and is_pair(event.value)
+    if event.type == "fail" and not is_request and refusal_of(event.value) and not refusal_of(event.error):
+        event.error = event.value
+    if event.function in READS or (event.type == "ok" and event.function not in SILENT and event.function != "cas"):
+        # Knossos copies results into invocations. Lists with gaps are requests of other tests.
+        if event.type == "invoke" and isinstance(event.value, tuple) and has_nil(event.value):
+            asked = f"{event.function} {text_of(event.value)}"
+            raise lines.error(f"no model supports {asked}: the value of a {event.function} must be nil", event.line)
+        if event.type == "ok" and event.result is not None and not same(event.result, event.value):
+            problem = f'expected the result of {event.function} in "value"; "result" is of --format json'
+            raise lines.error(problem, event.line)
+        event.value, event.result = None, event.value if event.type == "ok" else None
+    elif event.type == "ok" and event.function == "cas":
+        event.result = True if event.result is None else event.result
+    elif event.type in ("fail", "info"):
+        event.value = None
+    return event
+
+
+def has_nil(value: Any) -> bool:
+    return value is None or (isinstance(value, tuple) and any(map(has_nil, value)))

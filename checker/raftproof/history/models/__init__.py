@@ -1,0 +1,1 @@
+"""Sequential models of stores, against which histories are judged."""

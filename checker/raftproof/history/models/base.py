@@ -1,0 +1,304 @@
+"""Models of stores: the interface, the register and the key-value store."""
+
+from bisect import bisect_left
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from copy import copy
+from typing import Any, ClassVar, NamedTuple
+
+from raftproof.history.events import SILENT, UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
+from raftproof.history.refusals import Refusal
+from raftproof.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
+
+State = Hashable
+
+StepCounter = Callable[[int], None]
+"""Counts steps of work as configurations, and raises LimitError at a limit."""
+
+LINEARIZABLE, INVARIANTS = "linearizable", "invariants"
+
+MIN_LOST_WRITES = 3
+"""This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
+
+
+class Anomaly(NamedTuple):
+    """Operations that contradict each other, with Jepsen's name for that. `cycle` has lines for the report."""
+
+    name: str
+    reason: str
+    calls: tuple[ClientCall, ...]
+    cycle: tuple[str, ...] = ()
+
+
+class Model:
+    """The sequential behaviour of a store. Derive your own models from this class.
+
+    A model has no mutable state: `step` is a pure function, and its results are cached.
+    """
+
+    name: ClassVar[str] = "a model"
+    functions: ClassVar[frozenset[str]] = frozenset()
+    """The supported functions."""
+
+    consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE,)
+    """The consistency models that can be checked, the default first."""
+
+    needs_search: ClassVar[bool] = True
+    """False if `anomalies` finds all violations."""
+
+    without_value: ClassVar[frozenset[str]] = frozenset()
+    """Functions whose values `step` ignores. A history may not give them one."""
+
+    blind: ClassVar[frozenset[str]] = frozenset()
+    """Functions whose results `step` ignores. A history may only acknowledge them."""
+
+    together: str = ""
+    """Why all operations must be judged together; "" if keys can be judged separately."""
+
+    def initial(self) -> State:
+        """Return the initial state. States must be hashable and immutable."""
+        raise NotImplementedError
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        """Return the state after an operation with this result, None if the result is impossible.
+
+        If `result` is UNKNOWN, return the state after the operation with any result.
+        """
+        raise NotImplementedError
+
+    def keys(self, operation: Operation) -> Iterable[Hashable] | None:
+        """Return the keys that an operation reads or writes, None for all keys.
+
+        Groups of operations without common keys, even indirectly, are judged separately, each from the initial state
+        (P-compositionality: Horn & Kroening 2015).
+        """
+        return (operation.key,)
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        """Return whether an operation with this result never changes the state. This makes the search faster."""
+        return False
+
+    def observable(self, state: State) -> Hashable:
+        """Return a key of a state. States with equal keys must allow the same sequences of operations."""
+        return distinct(state)
+
+    def guided(self, calls: Sequence[ClientCall]) -> "Model | None":
+        """Return this model without steps that later results rule out. It is searched first, and can only accept."""
+        return None
+
+    def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        """Yield violations that need no search for a linearization. Only the first one is taken."""
+        return iter(())
+
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        """Return why a history without a violation is undecided: a store that loses all data could have it, too."""
+        answered: list[Any] = [call for call in history.calls if call.completed is not None]
+        ends = [call.completed for call in answered if self.observes(call)]
+        if not ends:
+            return "no completed operation shows the state of the store"
+        if len(answered) == history.refused:
+            return "no operation succeeded"
+        calls = (*history.calls, *history.failed)
+        last = max(ends)
+        first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
+        if last < first_write and any(call.invoked > last and call.completed is None for call in calls):
+            return "operations began to fail or time out before a response showed the state after a write"
+        lost_writes = sum(call.completed is None and not self.is_read(call.operation, UNKNOWN) for call in calls)
+        if lost_writes >= MIN_LOST_WRITES and all(map(self.shows_no_write, answered)):
+            return "no write was acknowledged or seen"
+        return ""
+
+    def shows_no_write(self, call: ClientCall) -> bool:
+        """Return whether a completed operation is a read that the initial state explains."""
+        is_read = self.is_read(call.operation, call.result)
+        return is_read and self.step(self.initial(), call.operation, call.result) is not None
+
+    def observes(self, call: ClientCall) -> bool:
+        """Return whether the outcome of a completed operation depends on the state."""
+        if call.is_stale:  # it may always return the initial state
+            return self.step(self.initial(), call.operation, call.result) is None
+        function = call.operation.function
+        return function not in self.blind and (call.result is not None or function not in SILENT - {"acquire"})
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        """Return the result that `step` gets if a function is refused. Other failures show nothing."""
+        return {}
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        """Yield for each stale read a position before which it cannot take effect. This makes the search faster."""
+        # Negative positions precede all events, and differ from each other like those of real events.
+        return range(-len(stale), 0)
+
+    def check(self, operation: Operation, result: Any) -> None:
+        """Raise ValueError, with the reason, if an operation or its result is invalid."""
+
+    def seen(self, operation: Operation, result: Any) -> Hashable:
+        """Return the value that an operation has observed, UNKNOWN if `result` does not show it."""
+        return UNKNOWN
+
+    def with_initial_value(self, value: Any) -> "Model":
+        """Return this model with an initial value. Raises ValueError if it does not support that."""
+        raise ValueError(f"the {self.name} model does not support an initial value")
+
+    def fitted(self, history: ClientHistory) -> "Model":
+        """Return the model for a history. It may ignore unrecorded results, to be faster.
+
+        Raises ValueError for an invalid initial value.
+        """
+        return self if history.initial is UNKNOWN else self.with_initial_value(history.initial)
+
+    def assumptions(self) -> tuple[str, ...]:
+        """Return the assumptions of this model."""
+        return ()
+
+    def show(self, state: State) -> str:
+        """Return a state as text."""
+        return text_of(state)
+
+
+class SingleValueModel(Model):
+    """The base class of registers and key-value stores: one value, or one for each key.
+
+    `first` is the initial value. It has the functions `write` or `put` v, `cas` [old new], and `reads`, which returns
+    the value. `unit` is the word for a key or register in the report.
+    """
+
+    without_value = frozenset({"read", "get", "delete"})
+    blind = frozenset({"write", "put", "append"})
+    reads = ""
+    unit = ""
+    absent: Hashable | None = None
+
+    def __init__(self, first: Hashable | None = None) -> None:
+        self.first = first
+
+    def initial(self) -> State:
+        return (self.first,)
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        assert isinstance(state, tuple)
+        if result is Refusal.NOT_FOUND:
+            return state if same(state[0], self.absent) else None
+        match operation.function:
+            case "write" | "put":
+                return (operation.value,)
+            case "cas":
+                assert isinstance(operation.value, tuple)
+                expected, new = operation.value
+                matches = same(state, (expected,))
+                if result is not UNKNOWN and result is not matches:
+                    return None
+                return (new,) if matches else state
+        return state if result is UNKNOWN or same(state[0], result) else None
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == self.reads or result is False or result is Refusal.NOT_FOUND
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {
+            (self.reads, Refusal.NOT_FOUND): self.absent,
+            ("cas", Refusal.NOT_FOUND): Refusal.NOT_FOUND,
+            ("cas", Refusal.MISMATCH): False,
+            ("delete", Refusal.NOT_FOUND): False,
+        }
+
+    def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
+        """A read follows the invocation of the first write of its value."""
+        if any(call.operation.function in ("append", "txn") for call in calls):
+            return super().earliest_positions(stale, calls)
+        written = {distinct(self.first): -1, distinct(self.absent): -1}
+        for call in calls:
+            value: Any = call.operation.value
+            written.setdefault(distinct(value[1] if call.operation.function == "cas" else value), call.invoked)
+        return [min(read.invoked, written.get(distinct(read.result), -1)) for read in stale]
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if isinstance(result, ResultAtRevision):
+            raise ValueError(f"the {self.name} model does not support revisions; use the model etcd")
+        if operation.function == "cas":
+            if not (isinstance(operation.value, tuple) and len(operation.value) == 2):
+                raise ValueError(f"cas needs [old new], not {text_of(operation.value)}")
+            if not isinstance(result, bool | Refusal | Unknown):
+                raise ValueError(f"the result of cas must be true or false, not {text_of(result)}")
+
+    def seen(self, operation: Operation, result: Any) -> Hashable:
+        """Return the value read, or expected by a successful compare-and-set."""
+        if operation.function == self.reads:
+            return result  # type: ignore[no-any-return]
+        if operation.function == "cas" and result is True:
+            assert isinstance(operation.value, tuple)
+            return operation.value[0]  # type: ignore[no-any-return]
+        return UNKNOWN
+
+    def with_initial_value(self, value: Any) -> Model:
+        """Return this model with an initial value, the same for each key."""
+        model = copy(self)
+        model.first = to_hashable(value)
+        return model
+
+    def assumptions(self) -> tuple[str, ...]:
+        return (f"a {self.unit} that was never written holds {text_of(self.first)}",)
+
+    def show(self, state: State) -> str:
+        assert isinstance(state, tuple)
+        return text_of(state[0])
+
+
+class Register(SingleValueModel):
+    """One value, initially nil, with `read`, `write` v and `cas` [old new]. With keys: a register for each."""
+
+    name = "register"
+    functions = frozenset({"read", "write", "cas"})
+    reads = "read"
+    unit = "register"
+
+
+class KeyValue(SingleValueModel):
+    """A value for each key, with `get`, `put` v, `append` text, `delete` and `cas` [old new].
+
+    A deleted or unwritten key has the value `absent`: nil, or the empty string as in Porcupine's logs.
+    """
+
+    name = "keyvalue"
+    functions = frozenset({"get", "put", "append", "delete", "cas"})
+    reads = "get"
+    unit = "key"
+
+    def __init__(self, absent: Hashable | None = None) -> None:
+        super().__init__(absent)
+        self.absent = absent
+        self._compared: list[str] | None = None
+
+    def fitted(self, history: ClientHistory) -> Model:
+        """Return the model with the texts that a history reads or compares."""
+        model: Any = copy(super().fitted(history))
+        calls: list[Any] = history.calls
+        compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
+        model._compared = sorted({value for value in (*compared, self.absent) if isinstance(value, str)})
+        return model  # type: ignore[no-any-return]
+
+    def observable(self, state: Any) -> Hashable:
+        """Return one key for all texts that no appends can turn into a value that is read or compared."""
+        if self._compared is None or not isinstance(text := state[0], str):
+            return distinct(state)
+        at = bisect_left(self._compared, text)
+        return text if at < len(self._compared) and self._compared[at].startswith(text) else UNKNOWN
+
+    def step(self, state: State, operation: Operation, result: Any) -> State | None:
+        """Return the value of the key after an operation, in a tuple. Only strings can be appended to."""
+        assert isinstance(state, tuple)
+        if operation.function == "append":
+            if isinstance(state[0], str | None):
+                return (f"{state[0] or ''}{operation.value}",)
+            return state if result is UNKNOWN else None
+        if operation.function == "delete":
+            exists = not same(state[0], self.absent)
+            return None if isinstance(result, bool) and result is not exists else (self.absent,)
+        return super().step(state, operation, result)
+
+    def check(self, operation: Operation, result: Any) -> None:
+        """Raise ValueError for an invalid operation or result."""
+        super().check(operation, result)
+        if operation.function == "append" and not isinstance(operation.value, str):
+            raise ValueError(f"append needs a string, not {text_of(operation.value)}")
+        if operation.function == "delete" and not isinstance(result, bool | Unknown | None):
+            raise ValueError(f"the result of delete must be true, false or nil, not {text_of(result)}")

@@ -1,0 +1,153 @@
+"""The answers of the oracle: accept, differs, reject or undecided, with their reasons and assumptions.
+
+An accept covers everything that was read; nothing is skipped. The answer is undecided, with the reason, if a limit was
+reached or the recording has too little data.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, fields
+from typing import Any, Literal
+
+from raftproof.model import ModelError
+
+Answer = Literal["accept", "differs", "reject", "undecided"]
+
+UNSAFE_MEANS = (
+    "unsafe: the proof needs the condition, so a longer run may break a promise; --allow accepts only its own name"
+)
+
+
+class UnreadableError(ModelError):
+    """Raised for an invalid or unreadable file: `what` is the error, `line` counts from 1 (0: the whole file)."""
+
+    def __init__(self, name: str, line: int, what: str) -> None:
+        super().__init__(f"{name}, line {line}: {what}" if line else f"{name}: {what}")
+        self.line, self.what = line, what
+
+
+@dataclass(frozen=True)
+class Rejection:
+    """The first event that no correct system could show.
+
+    `where` has the number of the event and its line, `event` a description, `rule` the violated action of the
+    specification or property, `reason` the false condition. `before` is the known state before the event, `after` the
+    state or result that the event reports.
+    """
+
+    where: str
+    event: str
+    rule: str
+    reason: str
+    before: Mapping[str, Any] = field(default_factory=dict)
+    after: Mapping[str, Any] = field(default_factory=dict)
+
+
+@dataclass(frozen=True)
+class Difference:
+    """A kind of events that the specification does not know, although no promise of Raft is broken.
+
+    `first` is the first of them, `count` their number. `condition` is the name of the false condition, as `--allow`
+    takes it. `is_unsafe`: the proof of Raft's safety needs this condition. `is_allowed`: the caller accepts them.
+    """
+
+    first: Rejection
+    condition: str
+    is_unsafe: bool
+    count: int = 1
+    is_allowed: bool = False
+
+    def __str__(self) -> str:
+        first = self.first
+        kind = "unsafe" if self.is_unsafe else "harmless"
+        allowed = ", allowed" if self.is_allowed else ""
+        times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
+        return (
+            f"{self.condition} ({kind}{allowed}): {first.rule}: {first.reason} ({times} {first.where}): {first.event}"
+        )
+
+
+@dataclass(frozen=True)
+class Judgement:
+    """The answer about one trace, history or peer.
+
+    `checked` counts the judged events, in units of `unit` ("events", "operations", "steps"); on a reject, those before
+    the rejected one. `against` names the specification, `differences` are those from it, and `why` is the reason if the
+    answer is undecided. `details` has further facts for the report, in order; a tuple has one line for each item.
+    """
+
+    subject: str
+    checked: int
+    unit: str
+    against: str
+    assumptions: tuple[str, ...] = ()
+    rejection: Rejection | None = None
+    why: str = ""
+    details: Mapping[str, Any] = field(default_factory=dict)
+    seconds: float = 0.0
+    differences: tuple[Difference, ...] = ()
+
+    @property
+    def answer(self) -> Answer:
+        """The answer: a rejection counts more than a reason `why`, and that more than differences."""
+        if self.rejection or self.why:
+            return "reject" if self.rejection else "undecided"
+        return "accept" if all(difference.is_allowed for difference in self.differences) else "differs"
+
+    @property
+    def is_accepted(self) -> bool:
+        """Whether everything is allowed; False if undecided."""
+        return self.answer == "accept"
+
+    @property
+    def unsafe(self) -> tuple[Difference, ...]:
+        """The differences from conditions that the proof needs, also the allowed ones."""
+        return tuple(difference for difference in self.differences if difference.is_unsafe)
+
+    def __str__(self) -> str:
+        return "\n".join(self._lines())
+
+    def _summary(self, counted: str) -> str:
+        if self.rejection:
+            return self.rejection.where
+        passed = f"no promise broken in {counted}" if self.differences else f"all {counted} are allowed"
+        summary = self.why or passed
+        names = [f"{one.condition} (allowed)" if one.is_allowed else one.condition for one in self.unsafe]
+        return f"unsafe: {', '.join(names)}; {summary}" if names else summary
+
+    def _lines(self) -> Iterator[str]:
+        """Yield the report line by line; the first line has the answer."""
+        rejection, counted = self.rejection, f"{self.checked:,} {self.unit}"
+        yield f"{self.answer.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
+        if rejection:
+            yield f"  {rejection.event}"
+            yield f"  breaks {rejection.rule}: {rejection.reason}"
+            for title, values in (("before", rejection.before), ("claimed", rejection.after)):
+                if values:
+                    yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
+            if self.checked:
+                yield f"  the {counted} before it " + ("break no promise" if self.differences else "are allowed")
+        elif self.why:
+            yield f"  {counted} were checked before that"
+        if self.differences:
+            yield "differences from the specification:"
+            yield from (f"  {difference}" for difference in self.differences)
+        if self.unsafe and not rejection:
+            yield UNSAFE_MEANS
+        yield f"checked against {self.against}"
+        yield from (f"assuming {assumption}" for assumption in self.assumptions)
+        for name, value in self.details.items():
+            if isinstance(value, tuple):
+                yield f"{name}:"
+                yield from (f"  {item}" for item in value)
+            else:
+                yield f"{name}: {value}"
+
+
+def document_of(judgement: Judgement) -> dict[str, Any]:
+    """Return the fields of a judgement for a JSON document."""
+    return {
+        "verdict": judgement.answer,
+        **{field.name: getattr(judgement, field.name) for field in fields(Judgement)},
+        "why": judgement.why or None,
+        "seconds": round(judgement.seconds, 3),
+    }

@@ -1,0 +1,65 @@
+"""Files with one value on each line: errors name the line, and files need not fit into memory."""
+
+import gzip
+import sys
+import zlib
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from itertools import chain
+from pathlib import Path
+from typing import IO, Any
+
+from raftproof.judgement import UnreadableError
+
+MAX_LINE_BYTES = 16 * 2**20
+"""Limit in bytes, so that an invalid file cannot fill the memory."""
+
+
+class Lines:
+    """The lines of a file without their line ends. `number` is that of the latest line, from 1."""
+
+    def __init__(self, name: str, stream: IO[bytes]) -> None:
+        self.name, self._stream = name, stream
+        self.number = 0
+        self._lines = self._read()
+        self._peeked: list[str] = []
+
+    def peek(self) -> str:
+        """Return the next line that is not empty, and leave it to be read."""
+        self._peeked = [next(filter(str.strip, self), "")]
+        return self._peeked[0]
+
+    def __iter__(self) -> Iterator[str]:
+        peeked, self._peeked = self._peeked, []
+        return chain(peeked, self._lines)
+
+    def _read(self) -> Iterator[str]:
+        try:
+            while line := self._stream.readline(MAX_LINE_BYTES + 1):
+                self.number += 1
+                if len(line) > MAX_LINE_BYTES:
+                    raise self.error(f"longer than {MAX_LINE_BYTES:,} bytes")
+                yield line.decode("utf-8-sig" if self.number == 1 else "utf-8").rstrip("\r\n")
+        except UnicodeDecodeError as error:
+            raise self.error(f"invalid UTF-8: {error.reason} at byte {error.start + 1}") from error
+        except (gzip.BadGzipFile, zlib.error, EOFError) as error:
+            raise self.error(f"invalid gzip: {error}") from error
+        except OSError as error:
+            raise self.error(f"cannot be read: {error.strerror}") from error
+
+    def error(self, what: str, line: int | None = None) -> UnreadableError:
+        """Return the error for the latest line, or for an earlier one."""
+        return UnreadableError(self.name, self.number if line is None else line, what)
+
+
+@contextmanager
+def open_lines(name: str) -> Iterator[Lines]:
+    """Open a file, or stdin for "-", compressed with gzip or not. Raises UnreadableError if that fails."""
+    with ExitStack() as files:
+        try:
+            stream: Any = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb"))
+            if hasattr(stream, "peek") and stream.peek(2).startswith(b"\x1f\x8b"):
+                stream = files.enter_context(gzip.open(stream))
+        except OSError as error:
+            raise UnreadableError(name, 0, f"cannot be read: {error.strerror}") from error
+        yield Lines("stdin" if name == "-" else name, stream)

@@ -1,0 +1,115 @@
+"""The three kinds of network: changed in place for long behaviours, and as immutable values."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from raftproof.model import Envelope, Network
+
+Contents = frozenset[Any]
+"""A network as a value; see `raftproof.engine.result.GlobalState`."""
+
+
+class SetNetwork(set[Envelope]):
+    """LOSSY_DUPLICATING: a set that only grows."""
+
+    def deliverable(self) -> Iterable[Envelope]:
+        return self
+
+    def drop(self, _: Envelope) -> bool:
+        """Remove a message that was delivered or lost; return whether the network has changed."""
+        return False
+
+    def send(self, envelopes: tuple[Envelope, ...]) -> bool:
+        """Add messages; return whether the network has changed."""
+        before = len(self)
+        self.update(envelopes)
+        return len(self) > before
+
+    def contents(self) -> Contents:
+        return frozenset(self)
+
+
+class MultisetNetwork(dict[Envelope, int]):
+    """UNORDERED: the number of copies of each message."""
+
+    def deliverable(self) -> Iterable[Envelope]:
+        return self.keys()
+
+    def drop(self, envelope: Envelope) -> bool:
+        self[envelope] -= 1
+        if not self[envelope]:
+            del self[envelope]
+        return True
+
+    def send(self, envelopes: tuple[Envelope, ...]) -> bool:
+        for envelope in envelopes:
+            self[envelope] = self.get(envelope, 0) + 1
+        return bool(envelopes)
+
+    def contents(self) -> Contents:
+        return frozenset(self.items())
+
+
+class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
+    """ORDERED: the messages on each link (receiver, sender), without empty queues."""
+
+    def deliverable(self) -> Iterable[Envelope]:
+        return [Envelope(to, sender, messages[0]) for (to, sender), messages in self.items()]
+
+    def drop(self, envelope: Envelope) -> bool:
+        _, *rest = self.pop(envelope[:2])
+        if rest:
+            self[envelope[:2]] = tuple(rest)
+        return True
+
+    def send(self, envelopes: tuple[Envelope, ...]) -> bool:
+        for to, sender, message in envelopes:
+            self[to, sender] = (*self.get((to, sender), ()), message)
+        return bool(envelopes)
+
+    def contents(self) -> Contents:
+        return frozenset(self.items())
+
+
+NetworkClass = type[SetNetwork] | type[MultisetNetwork] | type[QueuesNetwork]
+
+NETWORKS: dict[Network, NetworkClass] = {
+    Network.LOSSY_DUPLICATING: SetNetwork,
+    Network.UNORDERED: MultisetNetwork,
+    Network.ORDERED: QueuesNetwork,
+}
+
+
+def in_flight(network: Network, contents: Contents) -> list[Envelope]:
+    """Return all messages, in an order that keeps that of each queue and does not depend on hashes."""
+    items = sorted(contents, key=repr)
+    if network is Network.ORDERED:
+        return [Envelope(to, sender, message) for (to, sender), messages in items for message in messages]
+    return [envelope for envelope, count in items for _ in range(count)] if network is Network.UNORDERED else items
+
+
+def size(network: Network, contents: Contents) -> int:
+    """Return the number of messages in flight."""
+    if network is Network.LOSSY_DUPLICATING:
+        return len(contents)
+    return sum(held if network is Network.UNORDERED else len(held) for _, held in contents)
+
+
+def deliverable(network: NetworkClass, contents: Contents) -> Iterable[Envelope]:
+    return contents if network is SetNetwork else network(contents).deliverable()
+
+
+def after_drop(network: NetworkClass, contents: Contents, envelope: Envelope) -> Contents:
+    if network is SetNetwork:
+        return contents
+    changed = network(contents)
+    changed.drop(envelope)
+    return changed.contents()
+
+
+def after_send(network: NetworkClass, contents: Contents, envelopes: Iterable[Envelope]) -> Contents:
+    if network is SetNetwork:
+        return contents.union(envelopes)
+    changed = network(contents)
+    changed.send(tuple(envelopes))
+    return changed.contents()

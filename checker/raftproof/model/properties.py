@@ -1,0 +1,229 @@
+"""Properties to check: safety, witnesses, recoverability, liveness."""
+
+import enum
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import Any, Literal, get_args
+
+from raftproof.model.system import ModelError, is_hashable
+
+Scope = Literal["process", "pair", "cluster", "step"]
+Predicate = Callable[..., bool]
+View = Callable[[Any], Any]
+Explanation = Callable[..., str | None]
+
+
+class Kind(enum.Enum):
+    """How a property quantifies over the reachable states."""
+
+    ALWAYS = "always"
+    SOMETIMES = "sometimes"
+    RECOVERABLE = "recoverable"
+    NO_DEADLOCK = "no deadlock"
+    LIVENESS = "liveness"
+
+    @property
+    def needs_all_states(self) -> bool:
+        """Whether only a search of all states and transitions can decide it."""
+        return self not in (Kind.ALWAYS, Kind.SOMETIMES)
+
+
+RAISED = "No Exception"
+"""The property name under which an exception in a process's step is reported."""
+
+
+@dataclass(frozen=True)
+class Property:
+    """A named predicate and a claim about it. Use the functions of this module to create one.
+
+    - `over`: the arguments of the predicate. "process": one process's state; "pair": the states of two different
+      processes, in both orders; "cluster": the tuple of all states by pid, and the ghost; "step": a process's state
+      before, the input and the Step.
+    - `source`: where the property comes from.
+    - `view`, `ghost_view`: applied to states and ghost before the predicate. Explorers evaluate it once per distinct
+      view.
+    - `symmetric`: whether a predicate over steps is independent of process names.
+    - `explain`: takes the arguments of the predicate, and returns in words why they break the property.
+    - `trigger`, `unfair`: see `leads_to` and `eventually`.
+    - `witness`: a `sometimes` property without which this one says nothing; `explore` checks it too.
+    """
+
+    name: str
+    kind: Kind
+    over: Scope
+    judge: Predicate
+    source: str = ""
+    view: View | None = None
+    ghost_view: View | None = None
+    symmetric: bool = False
+    explain: Explanation | None = None
+    trigger: Predicate | None = None
+    unfair: Predicate | None = None
+    witness: "Property | None" = None
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
+            raise ValueError(f"a property cannot be named {self.name!r}: give it a name of its own")
+        for function in (self.judge, *filter(None, (self.view, self.ghost_view, self.explain, self.unfair))):
+            if not callable(function):
+                raise ValueError(f"property {self.name!r}: expected a function, not {function!r}")
+        if self.over not in get_args(Scope):
+            raise ValueError(f"property {self.name!r}: over={self.over!r} is none of {', '.join(get_args(Scope))}")
+        if self.over == "step" and self.kind.needs_all_states:
+            raise ValueError(f'property {self.name!r}: a goal is a set of states, over="step" is not possible')
+        if self.over == "step" and (self.view or self.ghost_view):
+            raise ValueError(f"property {self.name!r}: a predicate over steps has no views")
+        if self.over != "step" and self.symmetric:
+            raise ValueError(f'property {self.name!r}: only predicates over="step" can be declared symmetric')
+
+    @property
+    def goal_scope(self) -> str | None:
+        """Who must reach the goal, if one process or pair is enough; users may expect all."""
+        is_goal = self.kind is Kind.RECOVERABLE or (self.kind is Kind.LIVENESS and self.trigger is None)
+        return f"some {self.over}" if is_goal and self.over != "cluster" else None
+
+    def predicate(self, *arguments: Any) -> bool:
+        """Return the result for states (and ghost) or a step; views are applied first."""
+        if self.view is None and self.ghost_view is None:
+            return self.says(*arguments)
+        return self.says(*self.viewed(*arguments))
+
+    def viewed(self, *arguments: Any) -> tuple[Any, ...]:
+        """Return the arguments of the predicate after the views were applied."""
+        if self.over != "cluster":
+            return tuple(map(self._seen, arguments))
+        states, ghost = arguments
+        return tuple(map(self._seen, states)), self.ghost_view(ghost) if self.ghost_view else ghost
+
+    def says(self, *seen: Any) -> bool:
+        """Return the predicate's result for arguments to which the views were applied already.
+
+        Raises ModelError if it raises, or if its result is not a truth value.
+        """
+        try:
+            answer: Any = self.judge(*seen)
+        except (MemoryError, ModelError):
+            raise
+        except Exception as error:
+            raise ModelError(
+                f"the predicate of {self.name!r} raised {type(error).__name__}: {error}; with over={self.over!r}, it "
+                f"was given {', '.join(map(repr, seen))}"
+            ) from error
+        if answer is True or answer is False:
+            return answer
+        return truth_value(answer, f"the predicate of {self.name!r}")
+
+    def explanation(self, *arguments: Any) -> str | None:
+        """Return why the predicate is false for these arguments. An error in `explain` must not hide the violation."""
+        try:
+            return self.explain(*self.viewed(*arguments)) if self.explain else None
+        except Exception as error:
+            return f"explain raised {type(error).__name__}: {error}"
+
+    def _seen(self, state: Any) -> Any:
+        return self.view(state) if self.view else state
+
+
+def truth_value(answer: Any, source: str) -> bool:
+    """Return an answer that equals True or False, as 1 and numpy's bool do. Raises ModelError for any other.
+
+    Python takes [False] for true, and the None of a forgotten `return` for false.
+    """
+    if not (is_hashable(answer) and answer in (True, False)):
+        raise ModelError(f"{source} returned {answer!r}: expected True or False; use all(), any() or bool()")
+    return bool(answer)
+
+
+def always(
+    name: str,
+    predicate: Predicate,
+    over: Scope = "process",
+    *,
+    source: str = "",
+    view: View | None = None,
+    ghost_view: View | None = None,
+    explain: Explanation | None = None,
+) -> Property:
+    """Claim that the predicate is true in every reachable state. For the arguments, see `Property`."""
+    return Property(name, Kind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
+
+
+def always_step(
+    name: str,
+    predicate: Callable[[Any, Any, Any], bool],
+    *,
+    source: str = "",
+    symmetric: bool = False,
+    explain: Explanation | None = None,
+) -> Property:
+    """Claim that predicate(before, input, step) is true of every step of any process.
+
+    If a process starts with messages or outputs, that is a step too: its input is START, `before` is its first state.
+    `explain` takes the same arguments and returns in words why the claim is false.
+    """
+    return Property(name, Kind.ALWAYS, "step", predicate, source, symmetric=symmetric, explain=explain)
+
+
+def sometimes(
+    name: str,
+    predicate: Predicate,
+    over: Scope = "process",
+    *,
+    source: str = "",
+    view: View | None = None,
+    ghost_view: View | None = None,
+    symmetric: bool = False,
+) -> Property:
+    """Claim that the predicate is true somewhere; otherwise the verdict is "vacuous"."""
+    return Property(name, Kind.SOMETIMES, over, predicate, source, view, ghost_view, symmetric)
+
+
+def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
+    """Claim that a goal state remains reachable from every reachable state (AG EF goal).
+
+    If the network may lose messages, the goal must be reachable even if all messages in it are lost now. On UNORDERED
+    and ORDERED networks, losses are events, so AG EF already includes them. On LOSSY_DUPLICATING networks, messages are
+    never removed. There, the goal must be reachable from every reachable combination of process states and ghost with
+    an empty network. Messages that are sent later may arrive.
+
+    Over "process" and "pair", the goal is reached when it is true of some process or pair.
+    """
+    return Property(name, Kind.RECOVERABLE, over, goal, source)
+
+
+def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
+    """Claim that in every reachable state, some event changes the state.
+
+    A state in which `unless` is true of all processes (pairs, the cluster) is a proper end. A LOSSY_DUPLICATING network
+    can still deliver each message once for each time it was sent: a state that needs a duplicate is a deadlock.
+    `recoverable` finds the states that are stuck after a loss.
+    """
+    return Property(name, Kind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
+
+
+def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
+    """Claim that every weakly fair behaviour reaches the goal, in some process or pair (TLA+: <>goal).
+
+    For a goal of all processes, use over="cluster".
+
+    Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
+    deliverable is delivered in the end. So a LOSSY_DUPLICATING network loses no message here; other lossy networks may
+    lose all. A duplicate may come, but need not. An input or Deliver for which `unfair(input)` is true need never
+    happen: use this for crashes.
+
+    On a LOSSY_DUPLICATING network, an input that only sends messages again happens in the end if it stays possible. A
+    process cannot avoid its other inputs that way: declare those inputs unfair.
+    """
+    return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
+
+
+def leads_to(
+    name: str, trigger: Predicate, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
+) -> Property:
+    """Claim that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
+
+    Both are about the same process or pair. Fairness is that of `eventually`. If the trigger is never true, the verdict
+    is "vacuous".
+    """
+    witness = sometimes(f"The trigger of {name!r} occurs", trigger, over)
+    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, witness=witness)

@@ -1,0 +1,195 @@
+"""A system: processes, a network between them, and a scenario that limits them."""
+
+import enum
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any, Final, NamedTuple, NoReturn, Protocol
+
+from raftproof.model.process import Process, Step, Value
+
+
+class Network(enum.Enum):
+    """The three kinds of network.
+
+    LOSSY_DUPLICATING: a set that only grows. A sent message may be delivered at any later time, any number of times, or
+    never. This includes loss, duplication and reordering.
+
+    UNORDERED: a multiset. Each message is delivered at most once, in any order.
+
+    ORDERED: a queue for each pair of sender and receiver. Each message is delivered at most once, in order.
+    """
+
+    LOSSY_DUPLICATING = "lossy-duplicating"
+    UNORDERED = "unordered"
+    ORDERED = "ordered"
+
+
+class Envelope(NamedTuple):
+    """A message in flight from `sender` to `to`."""
+
+    to: int
+    sender: int
+    message: Value
+
+
+class ModelError(Exception):
+    """The model or the request is invalid; the text names the error and its solution."""
+
+
+UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
+
+
+def is_hashable(value: Any) -> bool:
+    try:
+        hash(value)
+    except TypeError:
+        return False
+    return True
+
+
+def require_hashable(value: Any, source: str) -> None:
+    if not is_hashable(value):
+        raise ModelError(f"{source} returned {value!r}, {UNHASHABLE}")
+
+
+class Prohibition(enum.Enum):
+    """The type of FORBID."""
+
+    FORBID = "FORBID"
+
+
+FORBID: Final = Prohibition.FORBID
+"""Returned by a scenario, instead of a ghost, to forbid a step."""
+
+
+class Scenario(Protocol):
+    """A deterministic observer of all steps, which may forbid them.
+
+    Its ghost is part of the global state. Use it for budgets (at most two crashes) and for history (all acknowledged
+    writes).
+
+    Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
+    delivery is forbidden stays in the network; on an ORDERED network it also blocks all messages behind it. To let a
+    process ignore a message, return None from `Process.step`.
+
+    If the process raises, there is no step. The exception is a violation, unless `observe` returns FORBID before it
+    reads its argument `step`.
+    """
+
+    @property
+    def initial(self) -> Value:
+        """Return the ghost before the first step; not None."""
+
+    def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
+        """Return the ghost after the step, or FORBID to exclude the step."""
+
+
+class NoticingScenario(ABC):
+    """A scenario in two parts, which explorers can call much less often than `observe`.
+
+    `notice` extracts the relevant facts from a step without knowing the ghost; `update` applies them to a ghost.
+    """
+
+    initial: Value
+
+    @abstractmethod
+    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
+        """Return the facts for `update`; None if the step is always allowed and changes no ghost."""
+
+    @abstractmethod
+    def update(self, ghost: Any, notice: Any) -> Value:
+        """Return the ghost after a step, or FORBID to exclude the step."""
+
+    def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
+        """Return the ghost after the step, or FORBID to exclude the step."""
+        notice = self.notice(pid, before, input, step)
+        return ghost if notice is None else self.update(ghost, notice)
+
+    def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
+        """Return whether an input is forbidden, whatever its step is. It is asked only if the process raises.
+
+        Override this if `notice` reads the step even for an input that is forbidden anyway.
+        """
+        try:
+            return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
+        except MemoryError:
+            raise
+        except Exception:
+            return False
+
+
+class UnknownStep(Step):
+    """The step of a process that raised. Reading it raises, because a guessed step could hide the exception."""
+
+    def _refuse(self, *_: Any) -> NoReturn:
+        raise LookupError("the process raised, so there is no step")
+
+    state = sends = outputs = property(_refuse)
+    __iter__ = __getitem__ = __eq__ = __ne__ = __hash__ = _refuse
+
+
+class NoticeEverything(NoticingScenario):
+    """A plain scenario in two parts: the notice is the whole step."""
+
+    def __init__(self, scenario: Scenario) -> None:
+        self._scenario, self.initial = scenario, scenario.initial
+
+    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
+        return pid, before, input, step
+
+    def update(self, ghost: Any, notice: Any) -> Value:
+        return self._scenario.observe(ghost, *notice)
+
+
+def noticing(scenario: Scenario) -> NoticingScenario:
+    return scenario if isinstance(scenario, NoticingScenario) else NoticeEverything(scenario)
+
+
+@dataclass(frozen=True)
+class System:
+    """A closed system of processes; pids are the positions in `processes`.
+
+    `lossy` says whether UNORDERED and ORDERED networks may drop messages. An ORDERED network drops only the head of a
+    queue: any other loss is equivalent to a later loss of the head. LOSSY_DUPLICATING networks always may.
+
+    `relabel(value, permutation)` renames the pids in a state, input, message or ghost: pid i becomes permutation[i].
+    Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
+    to renaming.
+
+    `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
+    the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
+    cannot cause a wrong verdict. `relabel` must rename summaries too.
+
+    With `audit`, a complete exploration is followed by a search for mistakes in the model: it lists the inputs and
+    messages without an effect, and verifies `relabel` under the renamings that the exploration did not try.
+    """
+
+    processes: Sequence[Process]
+    network: Network = Network.LOSSY_DUPLICATING
+    lossy: bool = True
+    scenario: Scenario | None = None
+    relabel: Callable[[Any, tuple[int, ...]], Any] | None = None
+    summarize: Callable[[Any, Any], Value] | None = None
+    audit: bool = True
+
+    @property
+    def loses_messages(self) -> bool:
+        """Whether the network may lose messages."""
+        return self.lossy or self.network is Network.LOSSY_DUPLICATING
+
+    def __post_init__(self) -> None:
+        if not self.processes:
+            raise ModelError("a system needs at least one process")
+        for pid, process in enumerate(self.processes):
+            if isinstance(process, type):
+                raise ModelError(f"process {pid} is a class: expected an object, such as {process.__name__}()")
+            for method in ("initial", "inputs", "step"):
+                if not hasattr(process, method):
+                    raise ModelError(f"process {pid} ({type(process).__name__}) has no method {method}")
+        if isinstance(self.scenario, type):
+            raise ModelError(f"the scenario is a class: expected an object, such as {self.scenario.__name__}()")
+        if self.scenario is not None and self.scenario.initial is None:
+            raise ModelError("a scenario's ghost cannot be None; begin with () instead")
+        if not isinstance(self.network, Network):
+            raise ModelError(f"network must be one of {', '.join(map(str, Network))}, not {self.network!r}")

@@ -1,0 +1,21 @@
+"""Z3 proofs for every cluster size: quorums, custom quorum rules, and the safety of Raft."""
+
+from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
+from raftproof.prove.quorum.theorems import prove_quorums
+from raftproof.prove.quorum.weights import WeightsResult, check_weights
+from raftproof.prove.results import Outcome, ProofVerdict, verdict_of
+from raftproof.prove.safety.induction import SafetyProof, prove_raft
+
+__all__ = [
+    "DisjointQuorums",
+    "Outcome",
+    "ProofVerdict",
+    "RuleResult",
+    "SafetyProof",
+    "WeightsResult",
+    "check_quorum_rule",
+    "check_weights",
+    "prove_quorums",
+    "prove_raft",
+    "verdict_of",
+]

@@ -1,0 +1,157 @@
+"""Quorum rules as text: arithmetic expressions in n, the number of servers.
+
+Python's parser reads the text, but it is never executed: only the operations listed here are allowed.
+"""
+
+import ast
+import operator
+import warnings
+from collections.abc import Callable
+from functools import reduce
+from itertools import pairwise
+from typing import Any
+
+from raftproof.model import ModelError
+from raftproof.prove.quorum.symbolic_int import Truth, Whole, chosen, whole
+
+LONGEST_TEXT = 200
+MOST_PARTS = 100
+GREATEST_NUMBER = 10**9
+
+ARITHMETIC: dict[type, Callable[[Any, Any], Any]] = {
+    ast.Add: operator.add,
+    ast.Sub: operator.sub,
+    ast.Mult: operator.mul,
+    ast.FloorDiv: operator.floordiv,
+    ast.Mod: operator.mod,
+}
+SIGNS: dict[type, Callable[[Any], Any]] = {ast.USub: operator.neg, ast.UAdd: operator.pos}
+COMPARISONS: dict[type, Callable[[Any, Any], Any]] = {
+    ast.Lt: operator.lt,
+    ast.LtE: operator.le,
+    ast.Gt: operator.gt,
+    ast.GtE: operator.ge,
+    ast.Eq: operator.eq,
+    ast.NotEq: operator.ne,
+}
+CHOICES: dict[str, Callable[[Any, Any], Any]] = {"min": operator.le, "max": operator.ge}
+
+WHAT_IS_UNDERSTOOD = "a rule is made of n, whole numbers, + - * // %, parentheses, min, max and 'a if n > 3 else b'"
+
+Compute = Callable[[Any], Any]
+"""Computes the value of an expression from n, an int or a Whole."""
+
+INSTEAD: dict[type, str] = {
+    ast.Div: "/ gives a fraction: write //, which rounds down",
+    ast.Pow: "** is not understood: write a product",
+}
+
+
+class RuleText:
+    """A parsed quorum rule, callable with a number of servers or a symbolic one (`Whole`).
+
+    Raises ModelError if the text is invalid. A call may raise ZeroDivisionError.
+    """
+
+    def __init__(self, text: str) -> None:
+        self.text = " ".join(text.split())
+        self._compute = number(parsed(self.text), self.text)
+
+    def __call__(self, n: Any) -> Any:
+        return self._compute(n)
+
+
+def parsed(text: str) -> ast.expr:
+    if not text:
+        raise ModelError(f"the rule is empty; {WHAT_IS_UNDERSTOOD}")
+    if len(text) > LONGEST_TEXT:
+        raise ModelError(f"the rule has {len(text):,} characters, expected at most {LONGEST_TEXT}")
+    try:
+        with warnings.catch_warnings():
+            warnings.simplefilter("ignore")
+            tree = ast.parse(text, mode="eval").body
+    except (SyntaxError, ValueError, MemoryError, RecursionError) as error:
+        raise ModelError(f"the rule {shown(text)} cannot be read; {WHAT_IS_UNDERSTOOD}") from error
+    if sum(1 for _ in ast.walk(tree)) > MOST_PARTS:
+        raise ModelError(f"the rule {shown(text)} is too complicated; it may have {MOST_PARTS} parts")
+    return tree
+
+
+def shown(text: str) -> str:
+    """Return a text escaped and shortened for an error message."""
+    return ascii(text) if len(text) <= 60 else ascii(text[:57]) + "..."
+
+
+def refusal(node: ast.expr, text: str, why: str = "") -> ModelError:
+    """Return the error for an unsupported part of a rule."""
+    part = ast.get_source_segment(text, node) if text.isascii() else None
+    where = f"{shown(part)} in the rule {shown(text)}" if part and part != text else f"the rule {shown(text)}"
+    return ModelError(f"{where} is not understood: {why or WHAT_IS_UNDERSTOOD}")
+
+
+def number(node: ast.expr, text: str) -> Compute:
+    """Return the computation of a number. Raises ModelError if the expression is not supported."""
+    match node:
+        case ast.Constant(value=int(value)) if not isinstance(value, bool):
+            if value > GREATEST_NUMBER:
+                raise refusal(node, text, f"numbers go up to {GREATEST_NUMBER:,}")
+            return lambda n: whole(value) if isinstance(n, Whole) else value
+        case ast.Name(id="n"):
+            return lambda n: n
+        case ast.UnaryOp(op=op, operand=operand) if type(op) in SIGNS:
+            sign, unsigned = SIGNS[type(op)], number(operand, text)
+            return lambda n: sign(unsigned(n))
+        case ast.BinOp(left=left, op=op, right=right):
+            if type(op) not in ARITHMETIC:
+                raise refusal(node, text, INSTEAD.get(type(op), ""))
+            operation, a, b = ARITHMETIC[type(op)], number(left, text), number(right, text)
+            return lambda n: operation(a(n), b(n))
+        case ast.Call(func=ast.Name(id=name), args=[_, _, *_] as arguments, keywords=[]) if name in CHOICES:
+            is_better, parts = CHOICES[name], [number(argument, text) for argument in arguments]
+            return lambda n: reduce(
+                lambda a, b: choose(is_better(a, b), lambda _: a, lambda _: b, n), [part(n) for part in parts]
+            )
+        case ast.IfExp(test=test, body=body, orelse=orelse):
+            return if_else(condition(test, text), number(body, text), number(orelse, text))
+        case _:
+            raise refusal(node, text)
+
+
+def condition(node: ast.expr, text: str) -> Compute:
+    """Return the computation of a condition: a bool or a Truth. Raises ModelError if it is not supported."""
+    match node:
+        case ast.Compare(left=left, ops=ops, comparators=others) if all(type(op) in COMPARISONS for op in ops):
+            numbers = pairwise([number(part, text) for part in (left, *others)])
+            return all_of([comparison(COMPARISONS[type(op)], a, b) for op, (a, b) in zip(ops, numbers, strict=True)])
+        case ast.BoolOp(op=ast.And(), values=values):
+            return all_of([condition(value, text) for value in values])
+        case ast.BoolOp(values=values):
+            return any_of([condition(value, text) for value in values])
+        case ast.UnaryOp(op=ast.Not(), operand=operand):
+            return if_else(condition(operand, text), lambda _: False, lambda _: True)
+        case _:
+            raise refusal(node, text, "a condition compares numbers, with < <= > >= == !=, and, or, not")
+
+
+def comparison(compare: Callable[[Any, Any], Any], a: Compute, b: Compute) -> Compute:
+    return lambda n: compare(a(n), b(n))
+
+
+def all_of(conditions: list[Compute]) -> Compute:
+    """Return the conjunction. As in Python, a condition is computed only if those before it hold."""
+    return reduce(lambda rest, first: if_else(first, rest, lambda _: False), reversed(conditions))
+
+
+def any_of(conditions: list[Compute]) -> Compute:
+    return reduce(lambda rest, first: if_else(first, lambda _: True, rest), reversed(conditions))
+
+
+def if_else(condition: Compute, then: Compute, otherwise: Compute) -> Compute:
+    return lambda n: choose(condition(n), then, otherwise, n)
+
+
+def choose(decided: Any, then: Compute, otherwise: Compute, n: Any) -> Any:
+    """Compute one of two values, or both if the condition is symbolic."""
+    if isinstance(decided, Truth):
+        return chosen(decided, then(n), otherwise(n))
+    return (then if decided else otherwise)(n)

@@ -1,0 +1,161 @@
+"""Availability under a quorum rule: which clusters have a quorum, and tolerated failures."""
+
+from dataclasses import dataclass
+from itertools import product
+from typing import Any, Literal
+
+import msgspec
+import z3
+
+from raftproof.prove.queries import Query, ask
+from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, Sizes, least_size, n
+from raftproof.prove.quorum.symbolic_int import formula
+from raftspec.quorum import fault_tolerance
+
+ROWS = 9
+"""Cluster sizes shown in the table of fault tolerance."""
+
+FITTED_UP_TO = 60
+GREATEST_DIVISOR = 6
+
+
+@dataclass(frozen=True)
+class Progress:
+    """The cluster sizes in which all servers together form a quorum.
+
+    `sizes` is "all" (proved), "none" (proved), "some", or "unknown" (Z3 gave up; all or none of the tested sizes have a
+    quorum). `without` lists the sizes without a quorum up to CHECKED_UP_TO, or else the first one above. If `from_on`
+    is set, all clusters of at least that size are proved to have a quorum.
+    """
+
+    sizes: Literal["all", "some", "none", "unknown"]
+    without: tuple[int, ...] = ()
+    from_on: int | None = None
+
+    def in_words(self) -> str:
+        """Return a sentence about the sizes without a quorum; empty if there are none."""
+        if self.sizes == "all":
+            return ""
+        if self.sizes == "none":
+            return "No cluster has a quorum: no leader can be elected, or no entry committed."
+        if not self.without:
+            return f"There is a quorum for n <= {CHECKED_UP_TO:,}; beyond that, Z3 does not know."
+        first = ", ".join(f"{size:,}" for size in self.without[:5]) + (", ..." if len(self.without) > 5 else "")
+        after = f" From n = {self.from_on:,} on there always is one." if self.from_on else ""
+        return f"There is no quorum, and so no progress, with n = {first}.{after}"
+
+
+class ToleranceRow(msgspec.Struct, frozen=True, rename={"election": "election_quorum", "commit": "commit_quorum"}):
+    """The quorum sizes and tolerated failures of one cluster size. None: there is no quorum.
+
+    `survives` counts the failures that leave both an election quorum and a commit quorum.
+    """
+
+    servers: int
+    election: int
+    commit: int
+    elections_survive: int | None
+    commits_survive: int | None
+    survives: int | None
+    majority_survives: int
+
+
+class Tolerance(msgspec.Struct, frozen=True, rename={"compared": "compared_with_majority"}):
+    """The number of failures, in the worst case, that still allow elections and commits.
+
+    `formula` gives this number for every n, if a simple formula was found and proved. `compared` is the proved
+    comparison with a majority: "the same" for every n, "never more", or None.
+    """
+
+    formula: str | None
+    compared: Literal["the same", "never more"] | None
+    first_fewer: int | None
+    rows: tuple[ToleranceRow, ...]
+
+    def in_words(self) -> str:
+        """Return the proved facts in one or two lines."""
+        known = f"It survives {self.formula} failures, for every n >= 1 (proved).\n" if self.formula else ""
+        if self.compared == "the same":
+            return f"{known}It survives as many failures as a majority does, for every n >= 1 (proved)."
+        if self.compared is None:
+            return f"{known}It is not known for every n whether it survives fewer failures than a majority does."
+        fewer = f"; the smallest n with fewer is {self.first_fewer:,}" if self.first_fewer else ""
+        return f"{known}It never survives more failures than a majority does (proved){fewer}."
+
+
+def greater(a: Any, b: Any) -> Any:
+    return z3.If(a >= b, a, b)
+
+
+def progress_of(election: Sizes, commit: Sizes) -> Progress:
+    exists = greater(election.formula, commit.formula) <= n
+    without = tuple(size for size in range(1, CHECKED_UP_TO + 1) if max(election.at(size), commit.at(size)) > size)
+    if not without:
+        answer = ask(Query("there is a quorum", exists, (n >= 1,), (("n", n),)))
+        if answer.status == "refuted":
+            return Progress("some", (least_size(z3.Not(exists), answer.values["n"]),))
+        return Progress("all" if answer.status == "proved" else "unknown")
+    if len(without) == CHECKED_UP_TO:
+        answer = ask(Query("there is no quorum", z3.Not(exists), (n >= 1,), (("n", n),)))
+        if answer.status == "proved":
+            return Progress("none", without)
+        return Progress("some" if answer.status == "refuted" else "unknown", without)
+    from_on = without[-1] + 1
+    answer = ask(Query("there is a quorum from then on", exists, (n >= from_on,)))
+    return Progress("some", without, from_on if answer.status == "proved" else None)
+
+
+def tolerance_of(election: Sizes, commit: Sizes, progress: Progress) -> Tolerance:
+    """Find how many failures leave an election quorum and a commit quorum."""
+    survived = n - greater(greater(election.formula, commit.formula), z3.IntVal(0))
+    majority_survives = formula(fault_tolerance, n)
+    rows = tuple(row_of(election, commit, servers) for servers in range(1, CHECKED_UP_TO + 1))
+    fewer = [row.servers for row in rows if (-1 if row.survives is None else row.survives) < row.majority_survives]
+    compared: Literal["the same", "never more"] | None = None
+    if not fewer and is_proved(survived == majority_survives):
+        compared = "the same"
+    elif is_proved(survived <= majority_survives):
+        compared = "never more"
+    simple = simple_formula(rows, survived) if progress.sizes == "all" else None
+    return Tolerance(simple, compared, fewer[0] if fewer else None, rows[:ROWS])
+
+
+def row_of(election: Sizes, commit: Sizes, servers: int) -> ToleranceRow:
+    elections, commits = election.at(servers), commit.at(servers)
+    return ToleranceRow(
+        servers,
+        elections,
+        commits,
+        elections_survive=left_over(servers, elections),
+        commits_survive=left_over(servers, commits),
+        survives=left_over(servers, max(elections, commits)),
+        majority_survives=fault_tolerance(servers),
+    )
+
+
+def left_over(servers: int, needed: int) -> int | None:
+    """Return how many servers may fail, or None if even all servers are too few."""
+    return servers - max(needed, 0) if needed <= servers else None
+
+
+def is_proved(claim: Any) -> bool:
+    return ask(Query("compared with a majority", claim, (n >= 1,))).status == "proved"
+
+
+def simple_formula(rows: tuple[ToleranceRow, ...], survived: Any) -> str | None:
+    """Guess the tolerance as (a n - r) // d from small clusters, simplest first; then prove it for every n."""
+    for d in range(1, GREATEST_DIVISOR + 1):
+        for a, r in product(range(d + 1), range(2 * d + 1)):
+            if all(row.survives == (a * row.servers - r) // d for row in rows[:FITTED_UP_TO]):
+                return written(a, r, d) if is_proved(survived == (a * n - r) / d) else None
+    return None
+
+
+def written(a: int, r: int, d: int) -> str:
+    if a == 0:
+        return str(-r // d)
+    product = "n" if a == 1 else f"{a}*n"
+    dividend = f"{product} - {r}" if r else product
+    if d == 1:
+        return dividend
+    return f"({dividend}) // {d}" if r or a > 1 else f"{dividend} // {d}"

@@ -1,0 +1,131 @@
+"""Symbolic integers, to extract formulas from the functions of the specification.
+
+The operators build Z3 terms. Called with a symbolic integer, a function that only computes (`servers // 2 + 1`) returns
+its own formula, so the proof is about the code that runs. A function that branches on a value (`if n > 3`) is refused.
+"""
+
+import operator
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+import z3
+
+from raftproof.model import ModelError
+
+HOW_TO_WRITE = "write it with + - * // % alone, or as text, which may also use min, max and 'a if n > 3 else b'"
+
+Operation = Callable[[Any, Any], Any]
+"""Makes a Z3 term of two others."""
+
+
+def floor_quotient(a: Any, b: Any) -> Any:
+    """Return a // b with Python's rounding (down).
+
+    Z3 rounds so that the remainder is not negative, which is the same only for positive divisors. a/b equals (-a)/(-b),
+    and one of the two has a positive divisor.
+    """
+    if z3.is_int_value(b):
+        return a / b if b.as_long() > 0 else (-a) / -b
+    return z3.If(b > 0, a / b, (-a) / (-b))
+
+
+class Symbolic:
+    """A Z3 term, and the condition that no division by zero occurred in its computation."""
+
+    __hash__ = None  # type: ignore[assignment]
+
+    def __init__(self, term: Any, defined: Any = None) -> None:
+        self.term = term
+        self.defined = z3.BoolVal(True) if defined is None else defined
+
+    def __bool__(self) -> NoReturn:
+        raise ModelError(f"the rule branches on n, so its formula cannot be read from it; {HOW_TO_WRITE}")
+
+
+class Truth(Symbolic):
+    """A symbolic truth value: the result of comparing symbolic integers."""
+
+
+def compared(operation: Operation) -> Any:
+    """Return the method of a comparison."""
+
+    def method(self: "Whole", other: object) -> Truth:
+        right = whole(other)
+        return Truth(operation(self.term, right.term), z3.And(self.defined, right.defined))
+
+    return method
+
+
+def computed(operation: Operation, divides: bool = False) -> tuple[Any, Any]:
+    """Return the two methods of an arithmetic operator, with the symbolic integer on the left and on the right."""
+
+    def result(a: object, b: object) -> "Whole":
+        left, right = whole(a), whole(b)
+        defined = z3.And(left.defined, right.defined, *([right.term != 0] if divides else []))
+        return Whole(operation(left.term, right.term), defined)
+
+    return lambda self, other: result(self, other), lambda self, other: result(other, self)
+
+
+class Whole(Symbolic):
+    """A symbolic integer. Operations that need the concrete value (truth, rounding, `/`) raise ModelError."""
+
+    __add__, __radd__ = computed(operator.add)
+    __sub__, __rsub__ = computed(operator.sub)
+    __mul__, __rmul__ = computed(operator.mul)
+    __floordiv__, __rfloordiv__ = computed(floor_quotient, divides=True)
+    __mod__, __rmod__ = computed(lambda a, b: a - b * floor_quotient(a, b), divides=True)
+    __lt__, __le__, __gt__, __ge__, __eq__, __ne__ = map(
+        compared, (operator.lt, operator.le, operator.gt, operator.ge, operator.eq, operator.ne)
+    )
+    __hash__ = None
+
+    def __neg__(self) -> "Whole":
+        return Whole(-self.term, self.defined)
+
+    def __pos__(self) -> "Whole":
+        return self
+
+    def __index__(self) -> NoReturn:
+        raise ModelError(f"the rule needs n as a number and not as a formula; {HOW_TO_WRITE}")
+
+    __int__ = __float__ = __round__ = __floor__ = __ceil__ = __trunc__ = __index__
+
+    def __truediv__(self, other: object) -> NoReturn:
+        raise ModelError("the rule divides with /, which gives a fraction; write //, which rounds down")
+
+    __rtruediv__ = __truediv__
+
+    def __pow__(self, other: object) -> NoReturn:
+        raise ModelError("the rule uses **; write a product instead")
+
+    __rpow__ = __pow__
+
+
+def whole(value: object) -> Whole:
+    """Convert an integer to a symbolic one. Raises ModelError for other values."""
+    if isinstance(value, Whole):
+        return value
+    if isinstance(value, int) and not isinstance(value, bool):
+        return Whole(z3.IntVal(value))
+    raise ModelError(f"invalid value {value!r} in the rule: expected a whole number")
+
+
+def formula(function: Callable[[Any], Any], servers: Any) -> Any:
+    """Return a function's Z3 term. Raises ModelError if it does more than arithmetic."""
+    return whole(function(Whole(servers))).term
+
+
+def chosen(condition: Truth, then: object, otherwise: object) -> Any:
+    """Return `then if condition else otherwise`, two numbers or two truth values.
+
+    Only the chosen value must be defined. So `a and b` is `chosen(a, b, False)`, and `a or b` is `chosen(a, True, b)`.
+    """
+    yes, no = (
+        Truth(z3.BoolVal(value)) if isinstance(value, bool) else value if isinstance(value, Truth) else whole(value)
+        for value in (then, otherwise)
+    )
+    return type(yes)(
+        z3.If(condition.term, yes.term, no.term),
+        z3.And(condition.defined, z3.If(condition.term, yes.defined, no.defined)),
+    )

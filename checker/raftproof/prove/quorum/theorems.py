@@ -1,0 +1,295 @@
+"""Theorems about quorums, for every number of servers.
+
+The functions of `raftspec.quorum` are called with a symbolic integer and return their own formulas. "Any two quorums
+share a server", on which the safety of Raft depends, is proved here from the sizes of the sets: see `Regions`.
+
+A function on a list has no formula. It is executed on all arguments up to some number of servers instead; the theorem
+states the bound.
+"""
+
+from collections.abc import Callable, Iterator
+from functools import total_ordering
+from itertools import count as numbers_from
+from itertools import product
+from typing import Any
+
+import z3
+
+from raftproof.prove.queries import Argument, Finding, Query, Theorem, follow
+from raftproof.prove.quorum.symbolic_int import formula
+from raftproof.prove.results import Outcome, in_words
+from raftspec import quorum
+
+n, k, q, f = z3.Ints("n k q f")
+
+
+class Regions:
+    """Sets of servers, of any size, given by the number of servers in each region of their Venn diagram.
+
+    A condition says for each set whether a server belongs to it. The size of a set is the sum of its regions.
+    """
+
+    def __init__(self, sets: int, exist: Callable[..., bool] = lambda *_: True) -> None:
+        regions = [region for region in product((True, False), repeat=sets) if exist(*region)]
+        self._counts = {region: z3.Int("".join("01"[inside] for inside in region)) for region in regions}
+        self.valid = z3.And([count >= 0 for count in self._counts.values()])
+
+    def size(self, condition: Callable[..., bool]) -> Any:
+        """Return the number of servers that meet a condition."""
+        return z3.Sum([count for region, count in self._counts.items() if condition(*region)])
+
+
+TWO_QUORUMS_SHARE_A_SERVER = "Any two quorums share a server"
+"""The name of the theorem that the safety proof uses as an axiom."""
+
+THEOREMS: list[Theorem] = []
+
+
+def prove_quorums() -> tuple[Outcome, ...]:
+    """Prove all theorems about the functions of `raftspec.quorum`."""
+    return tuple(theorem.prove() for theorem in THEOREMS)
+
+
+def theorem(name: str, meaning: str, source: str) -> Callable[[Argument], Argument]:
+    """Add a theorem, which the decorated function proves."""
+
+    def add(argument: Argument) -> Argument:
+        THEOREMS.append(Theorem(name, meaning, source, argument))
+        return argument
+
+    return add
+
+
+def majority(servers: Any) -> Any:
+    return formula(quorum.majority, servers)
+
+
+def fault_tolerance(servers: Any) -> Any:
+    return formula(quorum.fault_tolerance, servers)
+
+
+@theorem(
+    "A majority is the least number not below (n+1)/2",
+    "For every n >= 1, majority(n) is the least whole number >= (n+1)/2.",
+    "Raft paper, section 2",
+)
+def least_majority() -> Iterator[Query]:
+    size, other = majority(n), z3.Int("other")
+    yield Query("2 majority(n) >= n + 1", 2 * size >= n + 1, (n >= 1,), (("n", n), ("majority(n)", size)))
+    yield Query(
+        "a number that is at least (n + 1) / 2 is at least majority(n)",
+        other >= size,
+        (n >= 1, 2 * other >= n + 1),
+        (("n", n), ("majority(n)", size), ("the smaller number", other)),
+    )
+
+
+@theorem(
+    TWO_QUORUMS_SHARE_A_SERVER,
+    "For every n >= 1, any two sets of at least majority(n) of n servers share a server.",
+    "Raft paper, sections 5.2 and 5.4.3",
+)
+def quorums_overlap() -> Iterator[Query]:
+    return sizes_overlap(majority, majority)
+
+
+def sizes_overlap(first: Callable[[Any], Any], second: Callable[[Any], Any]) -> Iterator[Query]:
+    """Prove that every set of at least `first(n)` of n servers intersects every one of `second(n)`."""
+    servers = Regions(2)
+    a, b = first(n), second(n)
+    yield Query(
+        "two quorums of n servers are not disjoint",
+        servers.size(lambda in_a, in_b: in_a and in_b) >= 1,
+        (
+            *(servers.valid, n >= 1, n == servers.size(lambda in_a, in_b: True)),
+            *(servers.size(lambda in_a, in_b: in_a) >= a, servers.size(lambda in_a, in_b: in_b) >= b),
+        ),
+        (("n", n), ("one quorum", a), ("the other", b)),
+    )
+
+
+@theorem(
+    "No smaller quorum is safe",
+    "For every n >= 1 and every q < majority(n), n servers have two disjoint sets of q (for n = 1, q = 0: empty).",
+    "Raft paper, section 5.2",
+)
+def smaller_quorums_miss() -> Iterator[Query]:
+    yield Query(
+        "q servers and q others are at most n", 2 * q <= n, (n >= 1, q >= 0, q < majority(n)), (("n", n), ("q", q))
+    )
+
+
+@theorem(
+    "Exactly fault_tolerance(n) failures are survived",
+    "For every n >= 1, the other servers are a quorum if and only if at most fault_tolerance(n) servers fail.",
+    "Raft paper, section 2",
+)
+def survivors_are_a_quorum() -> Iterator[Query]:
+    yield Query(
+        "the survivors are a quorum if and only if at most fault_tolerance(n) servers fail",
+        (n - f >= majority(n)) == (f <= fault_tolerance(n)),
+        (n >= 1, f >= 0, f <= n),
+        (("n", n), ("failures", f)),
+    )
+
+
+@theorem(
+    "2k+1 servers survive k failures", "For every k >= 0, 2k+1 servers survive k failures and no more.",
+    "Raft paper, section 5.1",
+)  # fmt: skip
+def odd_clusters() -> Iterator[Query]:
+    return exactly("2k + 1", 2 * k + 1, "k", k, k >= 0)
+
+
+@theorem(
+    "2k servers survive k-1 failures", "For every k >= 1, 2k servers survive k-1 failures and no more.",
+    "Raft paper, section 5.1",
+)  # fmt: skip
+def even_clusters() -> Iterator[Query]:
+    return exactly("2k", 2 * k, "k - 1", k - 1, k >= 1)
+
+
+def exactly(size: str, servers: Any, most: str, failures: Any, bound: Any) -> Iterator[Query]:
+    """Prove that a majority survives exactly these failures, and that `fault_tolerance` agrees."""
+    yield Query(
+        f"{size} servers survive f failures if and only if f <= {most}",
+        (servers - f >= majority(servers)) == (f <= failures),
+        (bound, f >= 0, f <= servers),
+        (("k", k), ("f", f)),
+    )
+    tolerance = fault_tolerance(servers)
+    yield Query("and fault_tolerance says so", tolerance == failures, (bound,), (("k", k), ("it says", tolerance)))
+
+
+@theorem(
+    "An even server adds no tolerance",
+    "For every k >= 1, 2k servers survive as many failures as 2k-1, and no more.",
+    "Raft paper, section 5.1",
+)
+def even_adds_nothing() -> Iterator[Query]:
+    even, odd = fault_tolerance(2 * k), fault_tolerance(2 * k - 1)
+    yield Query("fault_tolerance(2k) = fault_tolerance(2k-1)", even == odd, (k >= 1,), (("k", k),))
+
+
+@theorem(
+    "Adding or removing one server is safe",
+    "For every n >= 1, any quorum of n servers and any quorum of these and one more server share a server.",
+    "thesis, section 4.1, Figure 4.3",
+)
+def one_server_changes() -> Iterator[Query]:
+    return changed_by(1, "a quorum of n and one of n + 1 servers are not disjoint")
+
+
+def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
+    """Prove for the given cases that quorums of n servers, and of these and some more, intersect."""
+    both = Regions(3, lambda in_a, in_b, is_new: not (in_a and is_new))
+    old = both.size(lambda in_a, in_b, is_new: not is_new)
+    new = both.size(lambda in_a, in_b, is_new: is_new)
+    yield Query(
+        title,
+        both.size(lambda in_a, in_b, is_new: in_a and in_b) >= 1,
+        (
+            *(both.valid, n >= 1, old == n, new == servers, *cases),
+            *(both.size(lambda in_a, in_b, is_new: in_a) >= majority(n),),
+            *(both.size(lambda in_a, in_b, is_new: in_b) >= majority(n + servers),),
+        ),
+        (("n", n),),
+    )
+
+
+@theorem(
+    "Adding or removing two servers at once is unsafe",
+    "For every odd n, n servers and the same with two more have disjoint quorums. For even n, they have none.",
+    "Raft paper, section 6, Figure 10; thesis, section 4.1",
+)
+def two_servers_change() -> Finding:
+    found = follow(two_servers_change_safely_if_even())
+    return Finding("proved", smallest_two_server_change()) if found.status == "proved" else found
+
+
+def two_servers_change_safely_if_even() -> Iterator[Query]:
+    yield from changed_by(2, "for even n, a quorum of n and one of n + 2 are not disjoint", n % 2 == 0)
+    yield Query(
+        "for odd n, a quorum of n and one of n + 2 are at most n + 2 servers",
+        majority(n) + majority(n + 2) <= n + 2,
+        (n >= 1, n % 2 == 1),
+        (("n", n),),
+    )
+
+
+def smallest_two_server_change() -> str:
+    """Describe the smallest cluster for which adding two servers is unsafe."""
+    sizes = ((size, quorum.majority(size), quorum.majority(size + 2)) for size in numbers_from(1))
+    size, before, after = next(found for found in sizes if found[1] + found[2] <= found[0] + 2)
+    return (
+        f"the smallest: from {in_words(range(size))} to {in_words(range(size + 2))}, "
+        f"with {in_words(range(before))} and {in_words(range(before, before + after))}"
+    )
+
+
+@theorem(
+    "Joint quorums overlap with all others",
+    "A joint quorum has a majority of the old and of the new servers. It shares a server with every joint quorum, and "
+    "with every majority of the old or of the new servers.",
+    "Raft paper, section 6; thesis, section 4.3",
+)
+def joint_quorums_overlap() -> Iterator[Query]:
+    servers = Regions(4)  # old, new, in the joint quorum, in the other one
+    members = servers.size
+    old_size, new_size = members(lambda old, new, a, b: old), members(lambda old, new, a, b: new)
+    known = (servers.valid, old_size >= 1, new_size >= 1)
+    joint = (
+        members(lambda old, new, a, b: old and a) >= majority(old_size),
+        members(lambda old, new, a, b: new and a) >= majority(new_size),
+    )
+    of_old = members(lambda old, new, a, b: old and b) >= majority(old_size)
+    of_new = members(lambda old, new, a, b: new and b) >= majority(new_size)
+    for other, is_other in (
+        ("another joint one", (of_old, of_new)),
+        ("one of the old servers", (of_old,)),
+        ("one of the new servers", (of_new,)),
+    ):
+        yield Query(
+            f"a joint quorum and {other} are not disjoint",
+            members(lambda old, new, a, b: a and b) >= 1,
+            (*known, *joint, *is_other),
+            (("old servers", old_size), ("new servers", new_size)),
+        )
+
+
+# By execution
+
+MAX_EXECUTED_SERVERS = 5
+
+
+@total_ordering
+class Index:
+    """A log index that only supports comparison, so that a function cannot depend on its value."""
+
+    def __init__(self, rank: int) -> None:
+        self.rank = rank
+
+    def __lt__(self, other: "Index") -> bool:
+        return self.rank < other.rank
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Index) and self.rank == other.rank
+
+    __hash__ = None  # type: ignore[assignment]
+
+
+@theorem(
+    f"greatest_index_held_by is the greatest (up to {MAX_EXECUTED_SERVERS} servers)",
+    f"For n <= {MAX_EXECUTED_SERVERS} only, all indexes: enough servers hold the index, and too few a greater one.",
+    "Raft paper, Figure 2, Rules for Servers: Leaders",
+)
+def greatest_index() -> Finding:
+    """Only the order of the indexes matters. With as many different indexes as servers, all orders occur."""
+    for size in range(1, MAX_EXECUTED_SERVERS + 1):
+        for ranks in product(range(size), repeat=size):
+            for needed in range(1, size + 1):
+                found: Any = quorum.greatest_index_held_by(needed, [Index(rank) for rank in ranks])  # type: ignore[misc]
+                held = [sum(rank >= index for rank in ranks) >= needed for index in (found.rank, found.rank + 1)]
+                if held != [True, False]:
+                    return Finding("refuted", f"indexes {list(ranks)}, quorum {needed}: {found.rank}")
+    return Finding("proved", f"executed on all orders of the indexes of 1 to {MAX_EXECUTED_SERVERS} servers")

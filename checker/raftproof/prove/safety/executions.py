@@ -1,0 +1,116 @@
+"""Executions of the specification, with every guard checked, and one that contains every action."""
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import NamedTuple
+
+from raftspec.logic import Specification
+from raftspec.logic.evaluator import Concrete, Entry, Members, State, Value, cluster
+
+
+class ActionStep(NamedTuple):
+    """An executed action with its arguments."""
+
+    action: str
+    arguments: Mapping[str, Value]
+
+    def __str__(self) -> str:
+        return f"{self.action}({', '.join(f'{name}={value_text(value)}' for name, value in self.arguments.items())})"
+
+
+def value_text(value: Value) -> str:
+    return "{" + ", ".join(map(str, sorted(value))) + "}" if isinstance(value, frozenset) else str(value)
+
+
+class GuardError(Exception):
+    """A disabled action. `position` is the number of steps before it."""
+
+    def __init__(self, step: ActionStep, guard: str, position: int) -> None:
+        super().__init__(f"after {position} steps, {step} is not possible: the condition {guard!r} is false")
+        self.step, self.guard, self.position = step, guard, position
+
+
+class Run:
+    """An execution: its steps, the current state, and the state before the last step."""
+
+    def __init__(self, concrete: Concrete, initial: State, steps: Iterable[ActionStep] = ()) -> None:
+        self.concrete = concrete
+        self.initial = self.before = self.state = initial
+        self.steps: list[ActionStep] = []
+        for step in steps:
+            self.take(step)
+
+    def take(self, step: ActionStep) -> None:
+        """Execute a step.
+
+        Raises GuardError if the action is disabled, SpecificationError if it leaves the universe.
+        """
+        action = self.concrete.specification.action(step.action)
+        for parameter in action.parameters:
+            value, sort = step.arguments[parameter.name], parameter.sort
+            if value not in self.concrete.universe.domain(sort):
+                raise GuardError(step, f"{value_text(value)} is a {sort.name}", len(self.steps))
+        guard = self.concrete.refusal(action, self.state, step.arguments)
+        if guard is not None:
+            raise GuardError(step, guard, len(self.steps))
+        self.before, self.state = self.state, self.concrete.after(action, self.state, step.arguments)
+        self.steps.append(step)
+
+
+ALL, FEWER = Members(frozenset({0, 1, 2})), Members(frozenset({0, 1}))
+
+USUAL_OPERATION = (
+    ActionStep("RequestPreVote", {"n": 2, "t": 1}),
+    ActionStep("HandleRequestPreVote", {"n": 1, "c": 2, "t": 1, "i": 0, "u": 0}),
+    ActionStep("Timeout", {"n": 2}),
+    ActionStep("RequestVote", {"n": 2}),
+    ActionStep("UpdateTerm", {"n": 1, "t": 1}),
+    ActionStep("HandleRequestVote", {"n": 1, "c": 2, "i": 0, "u": 0}),
+    ActionStep("HandleVote", {"n": 2, "v": 1, "t": 1}),
+    ActionStep("BecomeLeader", {"n": 2, "q": frozenset({1, 2})}),
+    ActionStep("ClientRequest", {"n": 2, "e": Entry(1, 0, ALL)}),
+    ActionStep("StepAside", {"n": 2}),
+    # Server 0 leads term 2. Server 2 deletes the entry that no other server has.
+    ActionStep("UpdateTerm", {"n": 0, "t": 1}),
+    ActionStep("Timeout", {"n": 0}),
+    ActionStep("RequestVote", {"n": 0}),
+    ActionStep("UpdateTerm", {"n": 1, "t": 2}),
+    ActionStep("HandleRequestVote", {"n": 1, "c": 0, "i": 0, "u": 0}),
+    ActionStep("HandleVote", {"n": 0, "v": 1, "t": 2}),
+    ActionStep("BecomeLeader", {"n": 0, "q": frozenset({0, 1})}),
+    ActionStep("ClientRequest", {"n": 0, "e": Entry(2, 0, ALL)}),
+    ActionStep("ClientRequest", {"n": 0, "e": Entry(2, 0, ALL)}),
+    ActionStep("AppendEntries", {"n": 0, "m": 0, "prev": 1, "last": 2, "commit": 0}),
+    ActionStep("Timeout", {"n": 2}),
+    ActionStep("StepDown", {"n": 2, "m": 0}),
+    ActionStep("RefuseAppendEntries", {"n": 2, "m": 0, "i": 0}),
+    ActionStep("AppendEntries", {"n": 0, "m": 1, "prev": 0, "last": 2, "commit": 0}),
+    ActionStep("HandleAppendEntries", {"n": 2, "m": 1, "k": 1}),
+    ActionStep("HandleAcknowledgement", {"n": 0, "p": 2, "i": 2, "u": 2}),
+    ActionStep("AdvanceCommitIndex", {"n": 0, "i": 2, "q": frozenset({0, 2})}),
+    ActionStep("Apply", {"n": 0, "i": 2}),
+    ActionStep("TellCommitted", {"n": 0, "i": 1}),
+    ActionStep("LearnCommitted", {"n": 2, "i": 1, "u": 2, "t": 2}),
+    ActionStep("AcknowledgeCommitted", {"n": 2, "m": 1, "i": 1}),
+    # Server 2 is removed.
+    ActionStep("ChangeConfiguration", {"n": 0, "e": Entry(2, 0, FEWER, 3)}),
+    ActionStep("AppendEntries", {"n": 0, "m": 2, "prev": 0, "last": 3, "commit": 1}),
+    ActionStep("HandleAppendEntries", {"n": 1, "m": 2, "k": 1}),
+    ActionStep("HandleAcknowledgement", {"n": 0, "p": 1, "i": 3, "u": 2}),
+    ActionStep("AdvanceCommitIndex", {"n": 0, "i": 3, "q": frozenset({0, 1})}),
+    ActionStep("Apply", {"n": 0, "i": 3}),
+    ActionStep("Restart", {"n": 0, "commit": 1, "i": 1}),
+)
+"""An execution that contains every action of the specification: three servers, of which one is removed."""
+
+
+def usual_operation(specification: Specification, when_appended: bool = False) -> Iterator[Run]:
+    """Yield the execution USUAL_OPERATION after each of its steps.
+
+    Raises GuardError if the specification disables a step.
+    """
+    universe = cluster(3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended)
+    concrete = Concrete(specification, universe)
+    run = Run(concrete, concrete.initial())
+    for step in USUAL_OPERATION:
+        run.take(step)
+        yield run

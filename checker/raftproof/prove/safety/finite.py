@@ -1,0 +1,328 @@
+"""Finite model search: finds a concrete counterexample to induction when a proof fails.
+
+In a universe of a few servers, terms and indexes, all quantifiers are expanded, so Z3 can decide every query. The model
+is converted to a state of `raftspec.logic.evaluator` and evaluated again; only confirmed counterexamples are shown.
+"""
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from functools import cache
+from itertools import product
+from typing import Any
+
+import z3
+
+from raftproof.prove.queries import answer_of
+from raftproof.prove.safety.obligations import Encoding, Obligation, Posed
+from raftproof.prove.safety.symbolic import (
+    Scope,
+    Symbolic,
+    conjunction,
+    disjunction,
+    equal,
+    if_then_else,
+    implication,
+    is_plainly,
+)
+from raftproof.prove.safety.symbolic import State as SymbolicState
+from raftspec import raft
+from raftspec.logic import BOOLEAN, Action, Claim, Expression, ForAll, Function, Kind, Sort, Specification, Variable
+from raftspec.logic.evaluator import (
+    Concrete,
+    Entry,
+    Members,
+    State,
+    Universe,
+    Value,
+    Values,
+    cluster,
+    premises_of,
+    staged,
+)
+
+
+@dataclass(frozen=True)
+class Size:
+    """The size of a finite universe. Terms and indexes are 0 to `numbers`.
+
+    The cluster begins with the first of the `configurations`. By default: all servers, then one fewer each, down to 1.
+    """
+
+    servers: int
+    numbers: int
+    messages: int = 1
+    entries: int = 4
+    configurations: tuple[Members, ...] = ()
+
+    def universe(self, entries: Sequence[Value] = (), when_appended: bool = False) -> Universe:
+        """Return the universe, with room for numbers above all values in a state."""
+        numbers = self.numbers + 2
+        fewer = tuple(Members(frozenset(range(voters))) for voters in range(self.servers, 0, -1))
+        configurations = self.configurations or fewer
+        plain = cluster(self.servers, numbers, numbers, self.messages, 1, configurations, when_appended)
+        return Universe({**plain.domains, raft.ENTRY: tuple(entries)} if entries else plain.domains, plain.constants)
+
+
+SMALL = (Size(1, 2), Size(2, 2), Size(2, 3), Size(3, 3))
+LARGE = (Size(4, 3), Size(3, 4), Size(5, 3))
+"""Universes in search order, so that counterexamples are small."""
+
+RLIMIT = 20_000_000
+"""The limit per universe in Z3 resource units; a counterexample takes 0.2 million."""
+
+
+@dataclass(frozen=True)
+class InductionCounterexample:
+    """A state that satisfies all invariants, and the claims broken there or by an action.
+
+    The state need not be reachable: it shows that the proof fails, not that the system is unsafe. If `is_initial` is
+    true, it is the initial state, which breaks an invariant.
+    """
+
+    specification: Specification
+    universe: Universe
+    action: Action | None
+    arguments: Mapping[str, Value]
+    before: State
+    after: State
+    broken: tuple[str, ...]
+    is_initial: bool = False
+
+
+def find_counterexample(
+    specification: Specification, claims: Sequence[Obligation], sizes: Iterable[Size]
+) -> InductionCounterexample | None:
+    """Search for a counterexample to any of the claims on one action, in ever larger universes."""
+    searches = (FiniteSearch(specification, size).counterexample(claims) for size in sizes)
+    return next((found for found in searches if found), None)
+
+
+KNOWN = (raft.is_voter, raft.is_quorum, raft.may_follow, raft.first_configuration)
+"""Constant functions whose values the universe determines."""
+
+OF_ENTRIES = (raft.term_of, raft.configuration_of, raft.changed_at)
+"""Constant functions that the search chooses: the contents of the entries."""
+
+WIDTH = 6
+"""The number of bits of a value, enough for every sort."""
+
+
+class Finite(Symbolic):
+    """Translates formulas for a finite universe, with quantifiers expanded to conjunctions.
+
+    Elements are small numbers and functions are tables. Known numbers are Python integers, so that constant formulas
+    are simplified; unknown ones are bit vectors.
+    """
+
+    def __init__(self, size: Size) -> None:
+        super().__init__(with_patterns=False)
+        self.universe = size.universe()
+        self.quorums: Sequence[frozenset[int]] = self.universe.domains[raft.QUORUM]  # type: ignore[assignment]
+        self._counts = {
+            raft.SERVER: size.servers,
+            raft.QUORUM: len(self.quorums),
+            raft.MESSAGE: size.messages,
+            raft.ENTRY: size.entries,
+            raft.CONFIGURATION: len(self.universe.domains[raft.CONFIGURATION]),
+        }
+        self._numbers = size.numbers + 1
+
+    def count(self, sort: Sort) -> int:
+        return 2 if sort == BOOLEAN else self._counts.get(sort, self._numbers)
+
+    def sort(self, sort: Sort) -> Any:
+        return z3.BoolSort() if sort == BOOLEAN else z3.BitVecSort(WIDTH)
+
+    def state(self, functions: Sequence[Function]) -> SymbolicState:
+        fixed: SymbolicState = {raft.member.name: self._member, raft.common.name: self._common}
+        return {**{function.name: self._table(function) for function in functions}, **fixed}
+
+    def _table(self, function: Function) -> Callable[..., Any]:
+        """Return a function as a table: of known values, or with one unknown value per argument tuple."""
+        value_at = self._known_value if function in KNOWN else self._unknown_value
+        values = {arguments: value_at(function, arguments) for arguments in self.arguments(function)}
+
+        @cache
+        def value(*given: Any, known: tuple[int, ...] = ()) -> Any:
+            if len(known) == len(given):
+                return values[known]
+            argument = given[len(known)]
+            if isinstance(argument, int):
+                return value(*given, known=(*known, argument))
+            *most, last = range(self.count(function.arguments[len(known)]))
+            chosen = value(*given, known=(*known, last))
+            for element in most:
+                chosen = if_then_else(argument == element, value(*given, known=(*known, element)), chosen)
+            return chosen
+
+        return value
+
+    def _known_value(self, function: Function, arguments: tuple[int, ...]) -> Any:
+        elements = [self.universe.domain(sort)[at] for sort, at in zip(function.arguments, arguments, strict=True)]
+        value = self.universe.constants[function.name](*elements)
+        return value if function.result == BOOLEAN else self.universe.domain(function.result).index(value)
+
+    def _unknown_value(self, function: Function, arguments: tuple[int, ...]) -> Any:
+        return z3.Const(f"{function.name}{list(arguments)}", self.sort(function.result))
+
+    def _member(self, server: Any, quorum: Any) -> Any:
+        return disjunction(
+            conjunction([equal(quorum, number), disjunction(equal(server, one) for one in sorted(members))])
+            for number, members in enumerate(self.quorums)
+        )
+
+    def _common(self, one: Any, other: Any) -> Any:
+        raise NotImplementedError("whether quorums intersect is settled by the universe, and not asked")
+
+    def for_all(self, claim: ForAll, scope: Scope) -> Any:
+        premises, conclusion = premises_of(claim.body)
+        stages = staged(premises, [variable.name for variable in claim.variables])
+        return self._all(claim.variables, stages, conclusion, scope)
+
+    def _all(
+        self, variables: Sequence[Variable], stages: Sequence[Sequence[Expression]], claim: Expression, scope: Scope
+    ) -> Any:
+        """Expand one variable after the other; skip branches with a false premise."""
+        premise = conjunction(self.value(formula, scope) for formula in stages[0])
+        if is_plainly(False, premise):
+            return True
+        if not variables:
+            return implication(premise, self.value(claim, scope))
+        elements = range(self.count(variables[0].sort))
+        chosen = (scope.with_bindings(variables[:1], [element]) for element in elements)
+        return implication(premise, conjunction(self._all(variables[1:], stages[1:], claim, one) for one in chosen))
+
+    def arguments(self, function: Function) -> Iterable[tuple[int, ...]]:
+        return product(*(range(self.count(sort)) for sort in function.arguments))
+
+    def within(self, sort: Sort, term: Any, room: int = 0) -> Any:
+        """Return the condition that a term is in its sort's range; `room` reserves greater numbers."""
+        return z3.And(term >= 0, term < self.count(sort) - (room if sort.is_number else 0))
+
+
+class FiniteSearch:
+    """Searches for counterexamples in one universe."""
+
+    def __init__(self, specification: Specification, size: Size) -> None:
+        self._specification, self._size, self._finite = specification, size, Finite(size)
+        bare = replace(specification, axioms=(), lemmas={}, invariants=state_claims(specification))
+        self._encoding = Encoding(bare, self._finite)
+        self._asked = [f for f in specification.functions if f.kind is not Kind.CONSTANT or f in OF_ENTRIES]
+
+    def counterexample(self, obligations: Sequence[Obligation]) -> InductionCounterexample | None:
+        """Return a counterexample to any of the obligations, which are of one action.
+
+        Return None if this universe has none or Z3 gives up.
+        """
+        if obligations[0].rule == "initial":
+            return self._broken_at_first(obligations)
+        posed = [self._encoding.posed(replace(obligation, known=())) for obligation in obligations]
+        constants = {constant: variable.sort for one in posed for variable, constant in one.constants}
+        solver = z3.SolverFor("QF_BV")
+        solver.set("random_seed", 0)
+        solver.add(*self._limits(), *(self._finite.within(s, c) for c, s in constants.items() if s != BOOLEAN))
+        solver.add(*posed[0].hypotheses.values(), z3.Or(*(z3.Not(one.goal) for one in posed)))
+        if answer_of(solver, RLIMIT) != z3.sat:
+            return None
+        return self._confirmed(obligations, solver.model(), posed[0])
+
+    def _broken_at_first(self, obligations: Sequence[Obligation]) -> InductionCounterexample | None:
+        """Return the initial state if it breaks the invariant."""
+        concrete = Concrete(self._specification, self._size.universe())
+        state = concrete.initial()
+        broken = concrete.broken(self._specification.invariants, state)
+        if {obligation.claim.name for obligation in obligations}.isdisjoint(broken):
+            return None
+        return InductionCounterexample(
+            self._specification, concrete.universe, None, {}, state, state, tuple(broken), is_initial=True
+        )
+
+    def _limits(self) -> Iterable[Any]:
+        """Yield the conditions that all values are in range, and numbers can still grow by one.
+
+        The default entry has term 0, as no entry of a log has: so a counterexample shows all entries of the logs.
+        """
+        yield self._encoding.state[raft.term_of.name](0) == 0
+        for function in self._asked:
+            if function.result != BOOLEAN:
+                for arguments in self._finite.arguments(function):
+                    term = self._encoding.state[function.name](*arguments)
+                    yield self._finite.within(function.result, term, room=1)
+
+    def _confirmed(self, obligations: Sequence[Obligation], model: Any, posed: Posed) -> InductionCounterexample | None:
+        """Convert a Z3 model to a minimal counterexample, if evaluation confirms it."""
+        elements = self._elements(model)
+        when_appended_ = element_of(model, self._encoding.state[raft.when_appended.name]())
+        concrete = Concrete(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
+        action, wanted = obligations[0].action, {obligation.claim.name for obligation in obligations}
+        chosen = {v: element_of(model, c) for v, c in posed.constants[: len(action.parameters) if action else 0]}
+        arguments = {v.name: elements[v.sort][number] if v.sort in elements else number for v, number in chosen.items()}
+        before = self._state(model, elements, concrete)
+        wanted.intersection_update(broken_by(concrete, action, arguments, before))
+        if not wanted:
+            return None
+        small = shrunk(before, lambda state: not wanted.isdisjoint(broken_by(concrete, action, arguments, state)))
+        after = concrete.after(action, small, arguments) if action else small
+        broken = broken_by(concrete, action, arguments, small)
+        return InductionCounterexample(
+            self._specification, concrete.universe, action, arguments, small, after, tuple(broken)
+        )
+
+    def _elements(self, model: Any) -> Mapping[Sort, Sequence[Value]]:
+        """Return the values that the numbers represent: quorums and entries."""
+        configurations = self._finite.universe.domains[raft.CONFIGURATION]
+        entries = []
+        for number in range(self._finite.count(raft.ENTRY)):
+            term, members, change = (element_of(model, self._encoding.state[f.name](number)) for f in OF_ENTRIES)
+            entries.append(Entry(term, number, configurations[members], change))
+        return {raft.QUORUM: self._finite.quorums, raft.ENTRY: entries, raft.CONFIGURATION: configurations}
+
+    def _state(self, model: Any, elements: Mapping[Sort, Sequence[Value]], concrete: Concrete) -> State:
+        state: dict[str, Values] = {}
+        for function in self._specification.state:
+            values: dict[tuple[Value, ...], Value] = {}
+            for numbers in self._finite.arguments(function):
+                number = element_of(model, self._encoding.state[function.name](*numbers))
+                value = elements[function.result][number] if function.result in elements else number
+                if value != concrete.default(function):
+                    values[numbers] = value
+            state[function.name] = values
+        return state
+
+
+def state_claims(specification: Specification) -> tuple[Claim, ...]:
+    """Return the invariants and the claims that are derived from them."""
+    return (*specification.invariants, *(derivation.claim for derivation in specification.derived))
+
+
+def broken_by(concrete: Concrete, action: Action | None, arguments: Mapping[str, Value], before: State) -> list[str]:
+    """Return the claims broken by an action, or by the state if there is no action.
+
+    Return nothing if the state breaks an invariant or the action is disabled.
+    """
+    specification = concrete.specification
+    if concrete.broken(state_claims(specification), before):
+        return []
+    if action is None:
+        return concrete.broken(specification.safety, before)
+    if concrete.refusal(action, before, arguments) is not None:
+        return []
+    after = concrete.after(action, before, arguments)
+    broken = concrete.broken((*specification.invariants, *specification.safety), after)
+    return broken + concrete.broken(specification.steps, before, after)
+
+
+def shrunk(state: State, is_wanted: Callable[[State], bool]) -> State:
+    """Remove values from a state as long as `is_wanted` stays true."""
+    for name in state:
+        for point in list(state[name]):
+            values = {at: value for at, value in state[name].items() if at != point}
+            smaller = {**state, name: values}
+            if is_wanted(smaller):
+                state = smaller
+    return state
+
+
+def element_of(model: Any, term: Any) -> Any:
+    value = model.eval(term, model_completion=True)
+    return z3.is_true(value) if z3.is_bool(value) else value.as_long()

@@ -1,0 +1,165 @@
+"""Proof obligations of a specification: one for each action and claim.
+
+The initial state satisfies the invariants (*initial*), and every action preserves them (*preserved*). Other claims are
+*derived* from the invariants in every state. The safety properties follow from both (*follows*), and every step
+satisfies the claims on steps (*step*). A *lemma* is proved from the invariants, the guard and the lemmas before it, and
+is a hypothesis for those after it.
+
+A derivation by induction is posed as an action that changes nothing. Its guard has the claim's premise and the
+induction hypothesis, which `Derivation.smaller_cases` states. The induction is sound because its measure consists of
+natural numbers, compared from left to right: that they are not negative is proved, too.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cache
+from typing import Any, Literal, NamedTuple
+
+from raftproof.prove.safety.symbolic import Scope, State, Symbolic, conjunction, formula_of
+from raftspec.logic import Action, Claim, Derivation, Function, Specification, Variable, all_of, for_all, functions_in
+
+Rule = Literal["initial", "derived", "follows", "preserved", "step", "lemma"]
+
+GUARD = "guard"
+INITIAL_STATE = "initial state"
+
+
+NO_CHANGE = Action("NoChange", "Nothing that a claim mentions changes.", "", (), {}, ())
+
+
+@dataclass(frozen=True)
+class Obligation:
+    """A claim to prove: of the initial state, of every state, or of an action.
+
+    `known` are the claims about the same state that may be used besides the invariants. `part_of` is the name of the
+    derivation or action that the obligation belongs to, if there is one.
+    """
+
+    rule: Rule
+    claim: Claim
+    action: Action | None = None
+    known: tuple[Claim, ...] = ()
+    part_of: str = ""
+
+    @property
+    def key(self) -> str:
+        """A unique name."""
+        return "/".join((self.rule, *((self.action.name,) if self.action else ()), self.claim.name))
+
+
+def obligations(specification: Specification) -> Iterator[Obligation]:
+    """Yield all obligations; each lemma comes before the obligations that use it.
+
+    An action preserves a claim that mentions nothing that it changes: this is no obligation. A claim on such steps is
+    proved once, of `NO_CHANGE`.
+    """
+    for claim in specification.invariants:
+        yield Obligation("initial", claim)
+    known: tuple[Claim, ...] = ()
+    for derivation in specification.derived:
+        yield from derived(derivation, "derived", known)
+        known = (*known, derivation.claim)
+    for claim in specification.safety:
+        yield Obligation("follows", claim, known=known)
+    yield from (Obligation("step", claim, NO_CHANGE, known) for claim in specification.steps)
+    mentioned = {c.name: functions_in(c.formula) for c in (*specification.invariants, *specification.steps)}
+    for action in specification.actions:
+        lemmas = known
+        for lemma in specification.lemmas.get(action.name, ()):
+            if isinstance(lemma, Derivation):
+                yield from derived(lemma, "lemma", lemmas, action)
+            else:
+                yield Obligation("lemma", lemma, action, lemmas, action.name)
+            lemmas = (*lemmas, lemma.claim if isinstance(lemma, Derivation) else lemma)
+        for rule, claims in (("preserved", specification.invariants), ("step", specification.steps)):
+            affected = (claim for claim in claims if is_affected(mentioned[claim.name], action))
+            yield from (Obligation(rule, claim, action, lemmas, action.name) for claim in affected)  # type: ignore[arg-type]
+
+
+def is_affected(mentioned: set[Function], action: Action) -> bool:
+    """Return whether an action changes one of the functions."""
+    return not mentioned.isdisjoint(assignment.function for assignment in action.update)
+
+
+def derived(
+    derivation: Derivation, rule: Rule, known: tuple[Claim, ...], action: Action | None = None
+) -> Iterator[Obligation]:
+    """Yield the obligations of a derivation: its steps, the conclusion, and that the measure is not negative."""
+    formula, premise, conclusion = derivation.parts()
+    case = Action(
+        f"{action.name}: {derivation.name}" if action else derivation.name,
+        derivation.claim.meaning,
+        "",
+        (*(action.parameters if action else ()), *formula.variables),
+        {
+            **(action.guard if action else {}),
+            "the premise": premise,
+            "the claim is true of all smaller values": derivation.smaller_cases(),
+        },
+        (),
+    )
+    end = Claim("conclusion", conclusion, derivation.claim.meaning)
+    measure = [Claim("measure", all_of(*(number >= 0 for number in derivation.measure)), "The measure is natural.")]
+    for step in (*(measure if derivation.measure else ()), *derivation.steps, end):
+        yield Obligation(rule, step, case, known, action.name if action else derivation.name)
+        known = (*known, step)
+
+
+class Posed(NamedTuple):
+    """An obligation as formulas: the axioms and the named hypotheses must imply the goal.
+
+    `constants` stand for the action's parameters, followed by those for the goal's variables.
+    """
+
+    axioms: tuple[Any, ...]
+    hypotheses: Mapping[str, Any]
+    goal: Any
+    constants: tuple[tuple[Variable, Any], ...]
+
+
+class Encoding:
+    """A specification as Z3 formulas, with or without instantiation patterns."""
+
+    def __init__(self, specification: Specification, symbolic: Symbolic) -> None:
+        self.specification, self.symbolic = specification, symbolic
+        self.state: State = symbolic.state(specification.functions)
+        scope = Scope(self.state)
+        self.axioms = tuple(symbolic.value(claim.formula, scope) for claim in specification.axioms)
+        self.invariants = {claim.name: symbolic.value(claim.formula, scope) for claim in specification.invariants}
+        self._scope_and_guard = cache(self._acted)
+        self._known = cache(self._value)
+
+    def posed(self, obligation: Obligation) -> Posed:
+        rule, claim, action = obligation.rule, obligation.claim, obligation.action
+        if rule == "initial":
+            return self._pose({INITIAL_STATE: self.initial_state()}, claim, Scope(self.state))
+        scope, guard = self._scope_and_guard(action) if action else (Scope(self.state), True)
+        hypotheses = {**self.invariants, GUARD: guard}
+        for known in obligation.known:
+            hypotheses[f"known: {known.name}"] = self._known(action, known)
+        parameters = tuple((p, scope.bindings[p.name]) for p in action.parameters) if action else ()
+        return self._pose(hypotheses, claim, Scope(scope.after) if rule == "preserved" else scope, parameters)
+
+    def initial_state(self) -> Any:
+        claims = []
+        for function in self.specification.state:
+            if function.initially is not None:
+                variables = tuple(Variable(f"x{i}", sort) for i, sort in enumerate(function.arguments))
+                claims.append(for_all(variables, function[variables] == function.initially))
+        return conjunction([self.symbolic.value(claim, Scope(self.state)) for claim in claims])
+
+    def _value(self, action: Action | None, claim: Claim) -> Any:
+        scope = self._scope_and_guard(action)[0] if action else Scope(self.state)
+        return self.symbolic.value(claim.formula, scope)
+
+    def _acted(self, action: Action) -> tuple[Scope, Any]:
+        """Return the states before and after an action, with its parameters, and its guard."""
+        before = Scope(self.state, bindings={p.name: self.symbolic.constant(p) for p in action.parameters})
+        return before._replace(after=self.symbolic.after(action, before)), self.symbolic.guard(action, before)
+
+    def _pose(
+        self, hypotheses: Mapping[str, Any], claim: Claim, scope: Scope, parameters: Sequence[tuple[Variable, Any]] = ()
+    ) -> Posed:
+        goal, variables = self.symbolic.goal(claim.formula, scope)
+        given = {name: formula_of(formula) for name, formula in hypotheses.items()}
+        return Posed(self.axioms, given, formula_of(goal), (*parameters, *variables))

@@ -1,0 +1,64 @@
+"""A pytest plugin: the fixture `judge` lets a test fail if a recorded history or trace is not allowed.
+
+    def test_the_store(judge):
+        judge.history("history.jsonl", format="json", model="etcd")
+        judge.trace("trace.ndjson", format="etcd")
+
+Every run of pytest imports this package, so it imports the oracle only when a test needs it.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import pytest
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable
+    from pathlib import Path
+
+    from raftproof.conformance import Judgement
+    from raftproof.history import ClientEvent
+
+
+class Judge:
+    """Judges histories and traces. On a reject, a difference or an invalid file, the test fails with the report.
+
+    It fails on an undecided answer, too, unless `allow_undecided`.
+    """
+
+    def history(
+        self, source: str | Path | Iterable[ClientEvent], *, allow_undecided: bool = False, **options: Any
+    ) -> Judgement:
+        """Judge a history of clients, with the options of `raftproof.conformance.judge_history`."""
+        __tracebackhide__ = True
+        from raftproof.conformance import judge_history
+
+        return judged(lambda: judge_history(source, **options), allow_undecided)
+
+    def trace(self, file: str | Path, *, allow_undecided: bool = False, **options: Any) -> Judgement:
+        """Judge a trace of a cluster, with the options of `raftproof.conformance.judge_trace`."""
+        __tracebackhide__ = True
+        from raftproof.conformance import judge_trace
+
+        return judged(lambda: judge_trace(file, **options), allow_undecided)
+
+
+def judged(judge: Callable[[], Judgement], allow_undecided: bool) -> Judgement:
+    """Return a judgement, or let the test fail with the report."""
+    __tracebackhide__ = True
+    from raftproof.model import ModelError
+
+    try:
+        judgement = judge()
+    except ModelError as error:
+        pytest.fail(str(error), pytrace=False)
+    if not judgement.is_accepted and not (judgement.answer == "undecided" and allow_undecided):
+        pytest.fail(str(judgement), pytrace=False)
+    return judgement
+
+
+@pytest.fixture(name="judge", scope="session")
+def judge_fixture() -> Judge:
+    """Judge histories and traces: `judge.history(file, format=..., model=...)`."""
+    return Judge()

@@ -1,0 +1,232 @@
+"""Bounds of a check: the part of Raft's infinite behaviour that it covers."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field, fields
+from typing import Any
+
+import msgspec
+
+from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
+from raftproof.model import ModelError, Network
+
+
+@dataclass(frozen=True)
+class Bounds:
+    """The bounds of a cluster model. Every behaviour within them is explored.
+
+    - servers: cluster size.
+    - terms: the greatest term in which a server may start an election.
+    - entries: client entries appended by all leaders together, without no-ops.
+    - crashes: crashes of servers, each followed by a restart from disk.
+    - reads: linearizable reads that leaders start.
+    - compactions: log compactions after a snapshot of the state machine.
+    - transfers: leadership transfers that leaders start.
+    - quorum_timeouts: step-downs of leaders that do not hear from a quorum.
+    - changes: changes of the configuration that leaders append: a server joins or is removed.
+    - spares: servers that can join; at first they are not members.
+    - heartbeats: heartbeat timeouts of leaders. Leaders send entries and commit indexes immediately, so heartbeats are
+      only needed for repetitions; each one adds many states.
+    - forwarding: clients may ask any server, not just the leader.
+    - learners: changes also make servers learners.
+    - pre_vote: a server starts an election only if it would win (PreVote). Any server may have heard from a leader
+      recently, and then ignores candidates (stickiness).
+    - torn_steps: a crash may also happen between two outputs of one step.
+    - saved_commits: a server may also restart with any commit index that it had before.
+    - batch, batch_bytes: the maximum number of entries in one AppendEntries, and of bytes in their commands.
+    - candidates: term -> the only server that may start an election for it (no entry: any server).
+    - cut: pairs of servers between which no message arrives.
+
+    Raises ModelError, naming the bound, for invalid values.
+    """
+
+    servers: int = 3
+    terms: int = 2
+    entries: int = 1
+    crashes: int = 0
+    reads: int = 0
+    heartbeats: int = 0
+    compactions: int = 0
+    transfers: int = 0
+    quorum_timeouts: int = 0
+    changes: int = 0
+    spares: int = 0
+    forwarding: bool = False
+    learners: bool = False
+    pre_vote: bool = False
+    torn_steps: bool = False
+    saved_commits: bool = False
+    batch: int = 8
+    batch_bytes: int = MAX_APPEND_BYTES
+    network: Network = Network.LOSSY_DUPLICATING
+    lossy: bool = True
+    candidates: dict[int, int] = field(default_factory=dict)
+    cut: tuple[tuple[int, int], ...] = ()
+
+    def __post_init__(self) -> None:
+        for fault in (*number_faults(self), *choice_faults(self), *server_faults(self)):
+            raise ModelError(fault)
+
+    @property
+    def all_servers(self) -> int:
+        """Number of servers, with spares."""
+        return self.servers + self.spares
+
+    @property
+    def is_symmetric(self) -> bool:
+        """Whether the bounds treat all servers alike; torn steps do not, as they order messages."""
+        return not (self.candidates or self.cut or self.torn_steps)
+
+    def raft(self, variant: type[Raft] = Raft) -> Raft:
+        """Return the protocol for this cluster, perhaps with other rules. Raises ModelError if they refuse it."""
+        # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
+        spares = self.spares if self.spares > 1 else 0
+        try:
+            return variant(self.servers, self.batch, self.batch_bytes, spares=spares, pre_vote=self.pre_vote)
+        except Exception as error:
+            raise ModelError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
+
+    def in_words(self) -> str:
+        """Return the bounds in words, as shown with the verdict."""
+        losses = "messages lost" if self.lossy else "no message lost"
+        if self.network is Network.LOSSY_DUPLICATING:
+            losses = "messages lost, repeated, reordered"
+        parts = [
+            counted(self.servers, "server", "servers"),
+            counted(self.terms, "term", "terms"),
+            counted(self.entries, "client entry", "client entries"),
+            counted(self.crashes, "crash", "crashes"),
+            "crashes also within steps" if self.torn_steps else "",
+            "restarts also with a saved commit index" if self.saved_commits else "",
+            counted(self.reads, "read", "reads"),
+            counted(self.heartbeats, "heartbeat", "heartbeats"),
+            counted(self.compactions, "compaction", "compactions") if self.compactions else "",
+            counted(self.transfers, "leadership transfer", "leadership transfers") if self.transfers else "",
+            counted(self.quorum_timeouts, "quorum timeout", "quorum timeouts") if self.quorum_timeouts else "",
+            counted(self.changes, "membership change", "membership changes") if self.changes else "",
+            counted(self.spares, "spare server", "spare servers") if self.spares else "",
+            "servers become learners" if self.learners else "",
+            "PreVote and stickiness" if self.pre_vote else "",
+            "clients ask any server" if self.forwarding else "",
+            f"at most {counted(self.batch, 'entry', 'entries')} a message",
+            f"at most {self.batch_bytes} bytes a message" if self.batch_bytes < MAX_APPEND_BYTES else "",
+            f"{self.network.value} network ({losses})",
+            *(f"only s{server} starts elections for term {term}" for term, server in self.candidates.items()),
+            *(f"s{a} and s{b} cannot talk" for a, b in self.cut),
+        ]
+        return ", ".join(part for part in parts if part)
+
+    def in_brief(self) -> str:
+        """Return the numbers above 0. A star means that elections or links are restricted."""
+        numbers = [
+            (self.all_servers, "server", "servers"),
+            (self.terms, "term", "terms"),
+            (self.entries, "write", "writes"),
+            (self.reads, "read", "reads"),
+            (self.crashes, "crash", "crashes"),
+            (self.compactions, "snapshot", "snapshots"),
+            (self.changes, "change", "changes"),
+            (self.transfers, "transfer", "transfers"),
+        ]
+        star = " *" if self.candidates or self.cut else ""
+        return ", ".join(counted(number, one, many) for number, one, many in numbers if number) + star
+
+    def in_short(self) -> str:
+        """Return servers/terms/entries/crashes/reads.
+
+        A plus means that more can happen (heartbeats, compactions, ...), a star that elections or links are restricted.
+        """
+        figures = (self.servers, self.terms, self.entries, self.crashes, self.reads)
+        has_more = self.heartbeats or self.compactions or self.transfers or self.quorum_timeouts or self.changes
+        return "/".join(map(str, figures)) + ("+" if has_more else "") + ("*" if self.candidates or self.cut else "")
+
+    def as_options(self) -> str:
+        """Return the options of `raftproof check` for these bounds."""
+        words = []
+        for name, default in vars(Bounds()).items():
+            value = getattr(self, name)
+            if value != default or name in ("servers", "terms", "entries", "crashes"):
+                words.append(option_text(name.replace("_", "-"), value))
+        return " ".join(words)
+
+    def to_dict(self) -> dict[str, Any]:
+        """Return the bounds as plain JSON values."""
+        plain: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(self))
+        return plain
+
+    @staticmethod
+    def from_dict(plain: dict[str, Any]) -> "Bounds":
+        """Return the bounds from the result of `to_dict`. Raises ModelError if they are invalid."""
+        differing = {field.name for field in fields(Bounds)} ^ (set(plain) | NEWER)
+        if differing:
+            raise ModelError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")
+        try:
+            return msgspec.convert(plain, Bounds, str_keys=True)
+        except msgspec.ValidationError as error:
+            raise ModelError(f"invalid bounds of a Raft model: {error}") from error
+
+
+NEWER = {"changes", "spares", "learners", "pre_vote", "saved_commits", "batch_bytes"}
+"""Bounds that files of earlier versions do not have."""
+
+RANGES = dict.fromkeys(
+    ("entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "quorum_timeouts", "changes"), (0, 9_999)
+) | {
+    "servers": (1, MAX_SERVERS),
+    "spares": (0, MAX_SERVERS),
+    "terms": (1, 9_999),
+    "batch": (1, 99),
+    "batch_bytes": (1, MAX_APPEND_BYTES),
+}
+
+
+def option_text(name: str, value: Any) -> str:
+    match value:
+        case bool():
+            return f"--{name}" if value else f"--no-{name}"
+        case dict():
+            return f"--{name} " + ",".join(f"{term}:{server}" for term, server in value.items())
+        case tuple():
+            return f"--{name} " + ",".join(f"{one}-{other}" for one, other in value)
+        case Network():
+            return f"--{name} {value.value}"
+    return f"--{name} {value}"
+
+
+def number_faults(bounds: Bounds) -> Iterator[str]:
+    for name, (least, most) in RANGES.items():
+        value = getattr(bounds, name)
+        if type(value) is not int:
+            yield f"{name} must be a whole number, not {value!r}"
+        elif not least <= value <= most:
+            yield f"{name} must be from {least} to {most}, not {value}"
+
+
+def choice_faults(bounds: Bounds) -> Iterator[str]:
+    for name in ("forwarding", "learners", "pre_vote", "torn_steps", "saved_commits", "lossy"):
+        if type(getattr(bounds, name)) is not bool:
+            yield f"{name} must be true or false, not {getattr(bounds, name)!r}"
+    if bounds.network is Network.LOSSY_DUPLICATING and not bounds.lossy:
+        yield "a lossy-duplicating network may always lose messages; choose unordered or ordered"
+    if (bounds.spares or bounds.learners) and not bounds.changes:
+        yield "spares and learners need changes of at least 1"
+    if bounds.torn_steps and not bounds.crashes:
+        yield "torn steps need at least one crash"
+    if bounds.saved_commits and not bounds.crashes:
+        yield "saved commits need at least one crash"
+    for term in bounds.candidates:
+        if not 1 <= term <= bounds.terms:
+            yield f"no election starts for term {term}: terms are 1 to {bounds.terms}"
+
+
+def server_faults(bounds: Bounds) -> Iterator[str]:
+    for a, b in bounds.cut:
+        if a == b:
+            yield f"server {a} cannot be cut off from itself"
+    for server in (*bounds.candidates.values(), *(server for pair in bounds.cut for server in pair)):
+        if type(server) is not int or not 0 <= server < bounds.all_servers:
+            yield f"there is no server {server} in a cluster of {bounds.all_servers}"
+
+
+def counted(number: int, one: str, many: str) -> str:
+    """Return a number with its noun."""
+    return f"{number} {one if number == 1 else many}"

@@ -1,0 +1,183 @@
+"""The core's contract with its driver, beyond the specification: outputs, timers, requests and limits.
+
+Each clause yields the faults of one step. The clauses do not call the rules that are checked.
+"""
+
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftproof.model import Deliver, Property, always_step
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.labels import RaftLabels
+from raftproof.raft.process import Announcement, Crash, Node, applied_after, changed, entries_in, members_in, whole
+from raftspec.quorum import majority
+
+text_of = RaftLabels().value
+
+
+class CoreCall(NamedTuple):
+    """A step of the core without a crash. `input` is the message itself if there is a `sender`."""
+
+    bounds: Bounds
+    before: Node
+    sender: int | None
+    input: Any
+    after: Node
+    outputs: tuple[core.Output, ...]
+
+    @property
+    def members(self) -> core.Configuration:
+        """The server's configuration before the step."""
+        return members_in(whole(self.before.server.log), self.bounds)
+
+    def sent(self, kind: Any) -> list[Any]:
+        return [out.message for out in self.outputs if isinstance(out, core.Send) and isinstance(out.message, kind)]
+
+
+Clause = Callable[[CoreCall], Iterator[str]]
+
+
+def applies_in_order(call: CoreCall) -> Iterator[str]:
+    """The state machine gets exactly the committed entries, in order, each once (Figure 2, All servers)."""
+    for position, output in enumerate(call.outputs):
+        if isinstance(output, core.Apply | core.Restore):
+            last = len(applied_after(call.before.applied, call.outputs[:position]))
+            if isinstance(output, core.Apply) and output.index != last + 1:
+                yield f"it applies index {output.index} after index {last}"
+            if isinstance(output, core.Restore) and output.snapshot.last_included_index <= last:
+                yield f"it restores a snapshot of index {output.snapshot.last_included_index} after index {last}"
+    committed = whole(call.after.server.log)[: call.after.server.commit_index]
+    if call.after.applied != committed:
+        yield f"it has committed {text_of(committed)}, but its state machine has {text_of(call.after.applied)}"
+
+
+def snapshots_match(call: CoreCall) -> Iterator[str]:
+    """A snapshot has the index, the term and the members of the entries that it replaces (section 7)."""
+    snapshot = call.after.server.log.snapshot
+    if snapshot == call.before.server.log.snapshot:
+        return
+    entries = entries_in(snapshot.content)
+    if not entries or (snapshot.last_included_index, snapshot.last_included_term) != (len(entries), entries[-1].term):
+        yield f"its snapshot is {text_of(snapshot)}"
+    members = snapshot.configuration or members_in((), call.bounds)
+    if members != members_in(entries, call.bounds):
+        yield f"its snapshot of {text_of(entries)} has the members {text_of(members)}"
+
+
+def timer_follows_leader(call: CoreCall) -> Iterator[str]:
+    """A server resets its election timer when it hears its leader, votes or campaigns; not in vain (Figure 2)."""
+    before = call.before.server
+    after = call.after.server
+    is_of_leader = isinstance(call.input, core.AppendEntries | core.InstallSnapshot)
+    hears_leader = is_of_leader and call.input.term >= before.current_term
+    if hears_leader and after.leader_id != call.sender:
+        yield "it hears its leader, but does not remember which server that is"
+    if core.ResetElectionTimer() not in call.outputs:
+        if hears_leader:
+            yield "it hears its leader, but does not reset its election timer"
+        if call.sender is not None and after.voted_for == call.sender and core.durable(after) != core.durable(before):
+            yield "it votes, but does not reset its election timer"
+        if after.current_term > before.current_term and call.sent(core.RequestVote):
+            yield "it starts an election, but does not reset its election timer"
+    elif after == before and not (hears_leader or leads(before)):
+        # Such an input can come again and again, and so stop the only server that can win.
+        is_own_affair = isinstance(call.input, core.ElectionTimeout | core.ReadIndexResponse)
+        if not (is_own_affair or any(vote.vote_granted for vote in call.sent(core.RequestVoteResponse))):
+            yield "it resets its election timer, although it neither hears its leader nor votes"
+
+
+def no_disruption(call: CoreCall) -> Iterator[str]:
+    """No election disturbs a leader that is heard, unless the leader has asked for it (thesis 4.2.3 and 9.6)."""
+    before = call.before.server
+    is_transfer = isinstance(call.input, core.RequestVote) and call.input.is_transfer
+    if call.before.hears_leader and isinstance(call.input, core.VoteRequest) and not is_transfer:
+        grants = any(vote.vote_granted for vote in call.sent(core.VoteResponse))
+        if grants or call.after.server.current_term > before.current_term:
+            yield "it hears a leader, but does not ignore the candidate"
+    if call.after.server.current_term == before.current_term or isinstance(call.input, core.TimeoutNow):
+        return
+    for request in call.sent(core.RequestVote):
+        if leads(before):
+            yield "it leads, but starts an election"
+        if request.is_transfer:
+            yield "it claims that the leader has asked for its election"
+        if call.bounds.pre_vote and not has_won_pre_vote(call):
+            yield "it starts an election without the pre-votes of a majority"
+
+
+def has_won_pre_vote(call: CoreCall) -> bool:
+    before = call.before.server
+    granted: set[int | None] = {before.id}
+    if before.role is core.Role.PRE_CANDIDATE and call.input == core.PreVoteResponse(before.current_term, True):
+        granted |= {call.sender, *before.votes_granted}
+    return len(granted & call.members.voters) >= majority(len(call.members.voters))
+
+
+def does_as_requested(call: CoreCall) -> Iterator[str]:
+    """A leader appends the requested entry and no other. A compaction and a quorum timeout take effect."""
+    after = call.after.server
+    match call.input:
+        case core.CheckQuorum() if leads(after):
+            yield "it hears no quorum, but still leads"
+        case core.Compact(index) if after.log.snapshot.last_included_index < index:
+            yield f"it keeps its entry at index {index}"
+        case core.ClientRequest(command, change) | core.ForwardedRequest(_, command, change):
+            requested = core.Entry(after.current_term, command, changed(call.members, change) if change else None)
+            appended = whole(after.log)[call.before.server.log.last_index :]
+            if appended and appended != (requested,):
+                yield f"it appends {text_of(appended)} instead of {text_of(requested)}"
+            if appended and core.RefuseNoLeader() in call.outputs:
+                yield "it refuses a request that has an effect"
+
+
+def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
+    """Only a follower's answer in the leader's term counts for the reads of a heartbeat round (thesis 6.4)."""
+    before = call.before.server
+    after = call.after.server
+    is_answer = isinstance(call.input, core.AppendEntriesResponse) and call.input.term == after.current_term
+    known = dict(enumerate(before.acked_round)) if before.current_term == after.current_term else {}
+    for server, counted in enumerate(after.acked_round):
+        answered = call.input.read_round if is_answer and server == call.sender else 0
+        if server != after.id and counted > max(known.get(server, 0), answered):
+            yield f"it counts heartbeat round {counted} for s{server}, which has not answered it in this term"
+
+
+def messages_within_limits(call: CoreCall) -> Iterator[str]:
+    """An AppendEntries has no more entries and bytes than allowed, except for a single large entry."""
+    for request in call.sent(core.AppendEntries):
+        count = len(request.entries)
+        size = sum(len(entry.command or b"") for entry in request.entries)
+        if count > call.bounds.batch or (count > 1 and size > call.bounds.batch_bytes):
+            yield f"it sends {count} entries with {size} bytes in one message"
+
+
+CLAUSES: dict[str, Clause] = {
+    "Applies Committed Entries in Order": applies_in_order,
+    "Snapshots Match Their Entries": snapshots_match,
+    "Election Timer Follows the Leader": timer_follows_leader,
+    "No Disruptive Election": no_disruption,
+    "Does as Requested": does_as_requested,
+    "Only Current Answers Confirm Reads": reads_count_current_answers,
+    "Messages Keep Their Limits": messages_within_limits,
+}
+
+NOT_OF_THE_CORE = Crash | Announcement
+
+
+def contract(bounds: Bounds) -> list[Property]:
+    """Return the clauses as properties of a cluster's steps."""
+    return [property_of(name, clause, bounds) for name, clause in CLAUSES.items()]
+
+
+def property_of(name: str, clause: Clause, bounds: Bounds) -> Property:
+    def fault(before: Node, input: Any, step: Any) -> str | None:
+        if before.crash_after is not None or isinstance(input, NOT_OF_THE_CORE):
+            return None
+        if isinstance(input, Deliver):
+            return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
+        return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)
+
+    source = clause.__doc__ or ""
+    return always_step(name, lambda *step: fault(*step) is None, source=source, symmetric=True, explain=fault)

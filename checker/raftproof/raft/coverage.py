@@ -1,0 +1,171 @@
+"""Coverage: the rules and branches of the core that a check never ran.
+
+The judged steps are executed again under coverage.py. So steps beyond the bounds do not count, and neither do the
+runs that a property makes on its own.
+"""
+
+import inspect
+import json
+import linecache
+import re
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import Any, NamedTuple
+
+import coverage
+
+from raftimpl.core.raft import Raft
+from raftproof.engine.result import Arc
+from raftproof.engine.semantics import execute_step
+from raftproof.model import Property, Step, sometimes
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.process import Node, RaftProcess
+
+DIFFERS = "A step differs from Raft's"
+
+OPTIONS = {
+    r"pre_?vote|ignores_candidate": "--pre-vote",
+    r"transfer|timeout_?now|take_over": "--transfers 1 --terms 2",
+    r"check_?quorum|step_down": "--quorum-timeouts 1",
+    r"snapshot|compact|restored|installed": "--compactions 1 --heartbeats 1",
+    r"readindex|read\.origin|read_index_response": "--reads 1 --forwarding",
+    r"(\b|_)read": "--reads 1",
+    r"forwarded|to_leader|client_request": "--entries 1 --forwarding",
+    r"configuration|change|committed_in_term": "--changes 2 --spares 1 --learners",
+    r"heartbeat": "--heartbeats 1",
+    r"reject|conflict|log_matches": "--terms 3",
+}
+"""The options that lead to a part of the core, by the words in its source. The first match counts."""
+
+
+class Gap(NamedTuple):
+    """A rule that never ran, or a branch of one, from `line` on. `options` lead there; empty if none are known."""
+
+    rule: str
+    file: str
+    line: int
+    is_whole_rule: bool
+    options: str
+
+    @property
+    def is_own(self) -> bool:
+        """Whether the rule is a changed one; only these have the name of their class."""
+        return "." in self.rule
+
+
+class Coverage(NamedTuple):
+    """Numbers of rules and statements, without `raise`, and the parts that never ran."""
+
+    rules: int
+    rules_run: int
+    statements: int
+    statements_run: int
+    gaps: tuple[Gap, ...]
+
+
+def differs_from_raft(bounds: Bounds) -> Property:
+    """Return the witness that changed rules have an effect. Without it, the verdict would be about `Raft`."""
+    original = RaftProcess(bounds.raft(), bounds)
+
+    def differs(before: Node, input: Any, step: Step) -> bool:
+        return execute_step(original, before, input) != step
+
+    return sometimes(DIFFERS, differs, "step", symmetric=True)
+
+
+def arcs_of(bounds: Bounds, variant: type[Raft], steps: Iterable[tuple[Any, Any]]) -> frozenset[Arc]:
+    """Return the arcs that steps take, given as (node, input). Inputs without an effect in these nodes count too."""
+    inputs = defaultdict(list)
+    for node, input in steps:
+        inputs[node].append(input)
+    process = RaftProcess(bounds.raft(variant), bounds)
+    for node, given in inputs.items():
+        given += process.ignored_inputs(node)
+    files = source_files(variant)
+    measurement = new_measurement(files.values())
+    with measurement.collect():
+        bounds.raft(variant).start(0)
+        for node, given in inputs.items():
+            for input in given:
+                process.step(node, input)
+    data = measurement.get_data()
+    return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ())
+
+
+def coverage_of(arcs: Iterable[Arc], variant: type[Raft], bounds: Bounds | None = None) -> Coverage:
+    """Return the coverage of the core and of a variant's own rules. Options within `bounds` are not suggested."""
+    gaps: list[Gap] = []
+    summaries = []
+    for file, rule, report in reports_of_rules(arcs, variant):
+        summaries.append(report["summary"])
+        if not report["executed_lines"]:
+            gaps.append(Gap(rule, file, report["missing_lines"][0], True, options_for(rule.split(".")[-1], bounds)))
+            continue
+        for line, source in missing_branches(file, report):
+            gaps.append(Gap(rule, file, line, False, options_for(f"{rule.split('.')[-1]} {source}", bounds)))
+    return Coverage(
+        rules=len(summaries),
+        rules_run=sum(summary["covered_lines"] > 0 for summary in summaries),
+        statements=sum(summary["num_statements"] for summary in summaries),
+        statements_run=sum(summary["covered_lines"] for summary in summaries),
+        gaps=tuple(gaps),
+    )
+
+
+def missing_branches(file: str, report: dict[str, Any]) -> Iterator[tuple[int, str]]:
+    """Yield the first line and the source of each branch that was not taken, without those inside another one."""
+    for condition, target in report["missing_branches"]:
+        source = linecache.getline(file, condition)
+        if source.lstrip().startswith("case "):
+            if target == condition + 1:  # the other way only leads to the next case
+                yield target, source
+        elif condition in report["executed_lines"]:
+            line = target if target in report["missing_lines"] else condition
+            yield line, source + linecache.getline(file, line)
+
+
+def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple[str, str, dict[str, Any]]]:
+    """Yield the file, the name and the report of each rule in use. A changed rule has the name of its class, too."""
+    classes = {each.__name__ for each in variant.__mro__}
+    for module, file in source_files(variant).items():
+        measurement = new_measurement([file])
+        measurement.get_data().add_arcs({file: [(source, target) for name, source, target in arcs if name == module]})
+        with TemporaryDirectory() as folder:
+            path = Path(folder) / "coverage.json"
+            measurement.json_report([file], outfile=str(path))
+            (of_file,) = json.loads(path.read_bytes())["files"].values()
+        for name, report in of_file["functions"].items():
+            owner, _, rule = name.rpartition(".")
+            is_replaced = getattr(getattr(variant, rule, None), "__qualname__", name) != name
+            is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
+            if rule and is_in_use and (module == Raft.__module__ or owner in classes):
+                yield file, name.removeprefix("Raft."), report
+
+
+def source_files(variant: type[Raft]) -> dict[str, str]:
+    """Return the files of a variant and its bases, by module. Workers may have them in other folders."""
+    files = {}
+    for each in variant.__mro__:
+        with suppress(TypeError, OSError):  # a class without a source file
+            file = Path(inspect.getsourcefile(each) or "")
+            if file.is_file():
+                files[each.__module__] = str(file.resolve())
+    return files
+
+
+def new_measurement(files: Iterable[str]) -> coverage.Coverage:
+    patterns = [re.sub(r"[\[\]*]", "?", file) for file in files]
+    measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=patterns)
+    measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer", "no-sysmon"])
+    measurement.set_option("report:exclude_lines", [r"^\s*raise\b"])  # a step that raises is a violation
+    return measurement
+
+
+def options_for(words: str, bounds: Bounds | None) -> str:
+    """Return the options for a part of the source that the bounds lack."""
+    options = next((each for pattern, each in OPTIONS.items() if re.search(pattern, words.lower())), "")
+    wanted = re.findall(r"(--([a-z-]+)(?: (\d+))?)", options) if bounds else []
+    return " ".join(text for text, name, least in wanted if getattr(bounds, name.replace("-", "_")) < int(least or 1))

@@ -1,0 +1,156 @@
+"""Shows Raft's states, inputs and messages in the terms of the paper."""
+
+import enum
+from collections.abc import Iterator
+from typing import Any
+
+import msgspec
+
+from raftimpl.core import types as core
+from raftproof.model import Deliver
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader, Node, entries_in, whole
+
+INPUT_TEXTS = {
+    core.ElectionTimeout: "has an election timeout",
+    core.HeartbeatTimeout: "has a heartbeat timeout",
+    core.ClientRequest: "is asked by a client to write {1}",
+    core.ReadRequest: "is asked by a client for linearizable read {0.request_id}",
+    core.CheckQuorum: "has heard from no quorum for an election timeout",
+    core.Compact: "compacts its log up to index {0.last_included_index}",
+    core.TransferLeadership: "shall hand leadership over to s{0.target}",
+    Crash: "crashes and restarts from its disk",
+    CrashWithin: "will crash in its next step, after its first {0.outputs} outputs",
+    HearsLeader: "has recently heard from a leader",
+}
+
+CHANGE_TEXTS = {
+    core.Membership.VOTER: "is asked to make {} a voter",
+    core.Membership.LEARNER: "is asked to make {} a learner",
+    core.Membership.REMOVED: "is asked to remove {}",
+}
+
+SERVER_FIELDS = ("voted_for", "leader_id")
+
+BOOKKEEPING = ("votes_granted", "next_index", "match_index", "acked_round")
+"""Fields that are reset with the role; shown only if they are not empty."""
+
+
+def is_worth_showing(value: frozenset[int] | tuple[int, ...]) -> bool:
+    return any(value) or (isinstance(value, frozenset) and len(value) > 0)
+
+
+def changed_fields(before: core.ServerState, after: core.ServerState) -> Iterator[tuple[str, Any, Any]]:
+    for field in msgspec.structs.fields(core.ServerState):
+        old, new = getattr(before, field.name), getattr(after, field.name)
+        if old != new:
+            yield field.name, old, new
+
+
+def command_text(command: bytes | None) -> str:
+    """Return a command as shown in a log."""
+    return "no-op" if command is None else command.decode(errors="backslashreplace")
+
+
+class RaftLabels:
+    """Labels for `raftproof.report`."""
+
+    def process(self, pid: int) -> str:
+        """Return a server's name."""
+        return f"s{pid}"
+
+    def value(self, value: Any) -> str:  # noqa: C901 - one case for each type
+        """Return a value as short text; message fields with default values are left out."""
+        match value:
+            case core.Entry():
+                is_change_alone = value.configuration is not None and value.command is None
+                texts = ["" if is_change_alone else command_text(value.command), self._members(value.configuration)]
+                return f"{value.term}:{' '.join(filter(None, texts))}"
+            case core.Configuration():
+                return self._members(value)
+            case core.Change(server, to):
+                return f"{self.process(server)} is {to.value}"
+            case core.Snapshot():
+                return f"[{self._stands_for(value)}]"
+            case core.Log():
+                kept = map(self.value, value.entries)
+                before = () if value.snapshot == core.Snapshot() else (self._stands_for(value.snapshot), "|")
+                return f"[{' '.join((*before, *kept))}]"
+            case enum.Enum():
+                return str(value.value)
+            case msgspec.Struct():
+                return f"{type(value).__name__}({', '.join(self._arguments(value))})"
+            case tuple():
+                return f"[{' '.join(map(self.value, value))}]"
+            case frozenset():
+                return "{" + ", ".join(map(str, sorted(value))) + "}"
+            case None:
+                return "none"
+            case _:
+                return str(value)
+
+    def _members(self, configuration: core.Configuration | None) -> str:
+        """Return the members as short text, such as {0, 1, 2; learners 3}."""
+        if configuration is None:
+            return ""
+        learners = f"; learners {', '.join(map(str, sorted(configuration.learners)))}" if configuration.learners else ""
+        return "{" + ", ".join(map(str, sorted(configuration.voters))) + learners + "}"
+
+    def _stands_for(self, snapshot: core.Snapshot) -> str:
+        """Return the entries in a snapshot, with its last index and term if they disagree."""
+        entries = entries_in(snapshot.content)
+        last = (snapshot.last_included_index, snapshot.last_included_term)
+        said = "" if last == (len(entries), entries[-1].term if entries else 0) else " as index {} of term {}"
+        return " ".join(map(self.value, entries)) + said.format(*last)
+
+    def _arguments(self, value: msgspec.Struct) -> list[str]:
+        fields = msgspec.structs.fields(value)
+        return [
+            f"{field.name}={self.value(getattr(value, field.name))}"
+            for field in fields
+            if getattr(value, field.name) != field.default
+        ]
+
+    def input(self, input: Any) -> str:
+        """Return what happens to a server."""
+        if isinstance(input, Deliver):
+            message: core.Message = input.message  # type: ignore[assignment]
+            return f"receives {self.value(message)} from {self.process(input.sender)}"
+        if isinstance(input, core.ClientRequest) and input.change is not None:
+            return CHANGE_TEXTS[input.change.to].format(self.process(input.change.server))
+        if isinstance(input, Crash) and input.commit_index:
+            return f"{INPUT_TEXTS[Crash]}, with the saved commit index {input.commit_index}"
+        return INPUT_TEXTS[type(input)].format(input, command_text(getattr(input, "command", None)))
+
+    def sends(self, sends: Any) -> list[str]:
+        """Return nothing: most messages of a leader do not matter, and the others are shown when they arrive."""
+        return []
+
+    def state(self, state: Node) -> str:
+        """Return a server's role and its differences from the initial state."""
+        server = state.server
+        changed = changed_fields(core.ServerState(server.id, role=server.role), server)
+        texts = [self.value(server.role), *(f"{name} {self.field(name, now)}" for name, _, now in changed)]
+        if state.crash_after is not None:
+            texts.append(f"will crash after {state.crash_after} outputs")
+        if state.hears_leader:
+            texts.append("hears a leader")
+        return ", ".join([*texts, *self._deviations(state)])
+
+    def changes(self, before: Node, after: Node) -> list[str]:
+        """Return the differences between two states; disk and state machine where they do not fit."""
+        texts = [
+            f"{name}: {self.field(name, old)} → {self.field(name, new)}"
+            for name, old, new in changed_fields(before.server, after.server)
+            if name not in BOOKKEEPING or is_worth_showing(new)
+        ]
+        return [*texts, *self._deviations(after)]
+
+    def _deviations(self, node: Node) -> Iterator[str]:
+        if node.disk != core.durable(node.server):
+            yield f"on disk: {self.value(node.disk)}"
+        if node.applied != whole(node.server.log)[: node.server.commit_index]:
+            yield f"applied: {self.value(node.applied)}"
+
+    def field(self, name: str, value: Any) -> str:
+        """Return a field of a server as text."""
+        return self.process(value) if name in SERVER_FIELDS and value is not None else self.value(value)

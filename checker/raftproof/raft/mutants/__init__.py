@@ -1,0 +1,15 @@
+"""Bugs that real implementations of Raft had, each as one changed rule, and harmless changes that must pass."""
+
+# The modules fill the catalogue, in this order.
+from raftproof.raft.mutants import safety, contract, progress, harmless  # noqa: F401  # isort: skip
+from raftproof.raft.mutants.catalogue import MUTANTS, PROGRESS, Mutant, mutant_named
+
+__all__ = ["MUTANTS", "PROGRESS", "Mutant", "mutant_named"]
+
+
+def __getattr__(name: str) -> type:
+    """Return the class of a mutant, so that `--rules raftproof.raft.mutants:ForgetLog` needs no other module."""
+    for mutant in MUTANTS.values():
+        if mutant.variant.__name__ == name:
+            return mutant.variant
+    raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -1,0 +1,102 @@
+"""Mutants that break the contract with the driver: they give wrong outputs, or ignore an input."""
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.mutants.catalogue import OUTPUTS, READS, mutant
+
+
+def without(step: core.Step, kind: type) -> core.Step:
+    return core.Step(step.state, tuple(output for output in step.outputs if not isinstance(output, kind)))
+
+
+@mutant("State Machine Safety", Bounds(terms=1, entries=0), "the paper's Figure 2, All servers", invisible=OUTPUTS)
+class FollowersApplyGarbage(Raft):
+    """A follower gives its state machine another command than the committed one."""
+
+    def step(self, state: core.ServerState, input: core.Input) -> core.Step:
+        after, outputs = super().step(state, input)
+        if state.role is not core.Role.LEADER and after.role is not core.Role.LEADER:
+            garbage = core.Entry(1, b"garbage")
+            outputs = tuple(replace(o, entry=garbage) if isinstance(o, core.Apply) else o for o in outputs)
+        return core.Step(after, outputs)
+
+
+@mutant(
+    "Applies Committed Entries in Order", Bounds(terms=1, entries=1, compactions=1), "atomix #417", invisible=OUTPUTS
+)
+class SnapshotNotRestored(Raft):
+    """An installed snapshot never reaches the state machine."""
+
+    def step(self, state: core.ServerState, input: core.Input) -> core.Step:
+        return without(super().step(state, input), core.Restore)
+
+
+@mutant(
+    "Election Timer Follows the Leader",
+    Bounds(terms=1, entries=0),
+    "the paper's Figure 2, Followers",
+    invisible=OUTPUTS,
+)
+class NeverResetTimer(Raft):
+    """The election timer is never restarted."""
+
+    def step(self, state: core.ServerState, input: core.Input) -> core.Step:
+        return without(super().step(state, input), core.ResetElectionTimer)
+
+
+@mutant("Election Timer Follows the Leader", Bounds(terms=2, entries=0), "redpanda #30817", invisible=OUTPUTS)
+class RejectionKeepsTimer(Raft):
+    """A follower that rejects its leader's entries does not restart its timer."""
+
+    def handle_append_entries(self, state: core.ServerState, leader: int, request: core.AppendEntries) -> core.Step:
+        step = super().handle_append_entries(state, leader, request)
+        matches = self.log_matches(state.log, request.prev_log_index, request.prev_log_term)
+        return step if matches else without(step, core.ResetElectionTimer)
+
+
+@mutant("No Disruptive Election", Bounds(terms=2, entries=0), "openraft #1839", "Timeout")
+class CampaigningLeaderSendsHeartbeats(Raft):
+    """A leader starts an election, and goes on with the heartbeats of its old term."""
+
+    def handle_election_timeout(self, state: core.ServerState) -> core.Step:
+        if state.role is not core.Role.LEADER:
+            return super().handle_election_timeout(state)
+        after, outputs = self.start_election(state)
+        return core.Step(after, (*outputs, *self.broadcast(state)))
+
+
+@mutant("Does as Requested", Bounds(terms=1, entries=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
+class IsolatedLeaderStays(Raft):
+    """A leader that hears from no quorum does not step down."""
+
+    def handle_check_quorum(self, state: core.ServerState) -> core.Step:
+        return core.Step(state)
+
+
+@mutant(
+    "Only Current Answers Confirm Reads",
+    Bounds(servers=2, terms=2, entries=0, reads=2, quorum_timeouts=1),
+    "thesis 6.4",
+    invisible=READS,
+)
+class OldTermConfirmsRead(Raft):
+    """A leader that is elected again counts the answers of its earlier term for a read."""
+
+    def handle_append_entries_response(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        is_old = response.term < state.current_term
+        if state.role is core.Role.LEADER and is_old and 0 < response.read_round <= state.read_round:
+            return core.Step(*self.confirm_reads(state, follower, response.read_round))
+        return super().handle_append_entries_response(state, follower, response)
+
+
+@mutant("Messages Keep Their Limits", Bounds(terms=1, entries=1, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
+class UnlimitedBatch(Raft):
+    """A leader sends all missing entries in one message, however many there are."""
+
+    def entries_from(self, log: core.Log, next_index: int, limit: int) -> tuple[int, core.Entries]:
+        return super().entries_from(log, next_index, len(log.entries))

@@ -1,0 +1,38 @@
+"""Other legal choices. They must pass, and so measure false alarms."""
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.mutants.catalogue import mutant
+
+
+@mutant(None, Bounds(terms=2, entries=0), "a legal choice")
+class VoteOnlyOnce(Raft):
+    """A voter does not repeat its vote for the same candidate."""
+
+    def has_vote_for(self, state: core.ServerState, candidate: int) -> bool:
+        return state.voted_for is None
+
+
+@mutant(None, Bounds(terms=3, entries=0, transfers=1), "any server may start an election at any time")
+class ObeyOldTimeoutNow(Raft):
+    """A server also starts an election if the leader of an earlier term requested it."""
+
+    def obeys_timeout_now(self, state: core.ServerState, request: core.TimeoutNow) -> bool:
+        return True
+
+
+@mutant(None, Bounds(terms=2, entries=0, transfers=1), "thesis 3.10: its step 2 only saves time")
+class TransferToAnyone(Raft):
+    """A leader transfers leadership to a follower that lacks entries, which then loses the election."""
+
+    def may_take_over(self, state: core.ServerState, follower: int) -> bool:
+        return True
+
+
+@mutant(None, Bounds(servers=2, terms=3, entries=1), "section 5.3")
+class BackUpOneByOne(Raft):
+    """A leader ignores the conflict hint and decreases next_index by one (the paper's simple rule)."""
+
+    def next_index_after_rejection(self, state: core.ServerState, response: core.AppendEntriesResponse) -> int:
+        return response.index

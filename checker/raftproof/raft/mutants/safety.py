@@ -1,0 +1,511 @@
+"""Mutants that lose, change or hide committed entries, or break an invariant on the way there."""
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, persist_change
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.mutants.catalogue import NEXT_INDEX, READS, mutant
+from raftproof.raft.process import saved, whole
+from raftspec.quorum import greatest_index_held_by
+
+# Elections
+
+
+@mutant("Leader Completeness", Bounds(terms=2, entries=0), "jgroups-raft #14, akka-raft #30", "HandleRequestVote")
+class VoteForWhoeverAsksFirst(Raft):
+    """A server votes for the first candidate that asks, without comparing the logs."""
+
+    def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
+        return True
+
+
+@mutant("Leader Completeness", Bounds(terms=3, entries=1, candidates={2: 1, 3: 0}), "noraft #22", "HandleRequestVote")
+class CompareIndexOnly(Raft):
+    """The longer log counts as more up to date. The last terms are not compared."""
+
+    def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
+        return request.last_log_index >= log.last_index
+
+
+@mutant("Leader Completeness", Bounds(terms=2, entries=1), "the other half of section 5.4.1", "HandleRequestVote")
+class CompareTermOnly(Raft):
+    """The log with the later last term counts as more up to date. With equal terms, the lengths are not compared."""
+
+    def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
+        return request.last_log_term >= log.last_term
+
+
+@mutant("Election Safety", Bounds(terms=2, entries=0, crashes=1), "CCF #8094", "HandleRequestVote")
+class StepDownClearsVote(Raft):
+    """A server that recognizes the leader of its term forgets its vote."""
+
+    def recognize_leader(self, state: core.ServerState, leader: int) -> core.ServerState:
+        return replace(super().recognize_leader(state, leader), voted_for=None)
+
+
+@mutant("Election Safety", Bounds(terms=2, entries=0), "Xraft #33", "BecomeLeader")
+class CountOldVotes(Raft):
+    """A candidate also counts votes of earlier terms."""
+
+    def counts_vote(self, state: core.ServerState, response: core.VoteResponse) -> bool:
+        return super().counts_vote(state, replace(response, term=state.current_term))
+
+
+@mutant("Election Safety", Bounds(terms=1, entries=0), "folklore", "BecomeLeader")
+class HalfRoundedDown(Raft):
+    """A quorum is n/2, rounded down."""
+
+    def quorum(self, voters: int) -> int:
+        return max(1, voters // 2)
+
+
+@mutant("Election Safety", Bounds(servers=2, terms=1, entries=0), "folklore", "BecomeLeader")
+class HalfRoundedUp(Raft):
+    """A quorum is n/2, rounded up: right for odd clusters, wrong for even ones."""
+
+    def quorum(self, voters: int) -> int:
+        return (voters + 1) // 2
+
+
+@mutant("Election Safety", Bounds(terms=1, entries=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
+class StickyServerGrantsVotes(Raft):
+    """A server that hears a leader answers candidates, and says yes instead of no."""
+
+    def handle_message(self, state: core.ServerState, input: core.Receive) -> core.Step:
+        if self.ignores_candidate(input) and isinstance(input.message, core.RequestVote):
+            return core.Step(state, (core.Send(input.sender, core.RequestVoteResponse(input.message.term, True)),))
+        return super().handle_message(state, input)
+
+
+# Durability
+
+
+@mutant("Election Safety", Bounds(terms=1, entries=0, crashes=1), "seaweedfs/raft #9", "Restart")
+class NeverPersistVote(Raft):
+    """Term and vote are kept in memory only."""
+
+    def durable_writes(self, before: core.ServerState, after: core.ServerState) -> tuple[core.Persist, ...]:
+        return tuple(replace(write, current_term=0, voted_for=None) for write in super().durable_writes(before, after))
+
+
+@mutant(
+    "Election Safety",
+    Bounds(terms=1, entries=0, crashes=1, torn_steps=True),
+    "hashicorp/raft #661 (two writes, a crash between them)",
+    "Restart",
+)
+class PersistVoteLater(Raft):
+    """Term and vote are persisted in two writes. The vote is written after the response was sent."""
+
+    def durable_writes(self, before: core.ServerState, after: core.ServerState) -> tuple[core.Persist, ...]:
+        writes = super().durable_writes(before, after)
+        if after.voted_for is None or before.voted_for == after.voted_for:
+            return writes
+        without_vote = persist_change(before.log, replace(after, voted_for=None))
+        return (without_vote, persist_change(after.log, after))
+
+    def order_outputs(
+        self, writes: tuple[core.Persist, ...], others: tuple[core.Output, ...]
+    ) -> tuple[core.Output, ...]:
+        return (*writes[:1], *others, *writes[1:])
+
+
+@mutant(
+    "Election Safety", Bounds(terms=1, entries=0, crashes=1, torn_steps=True), "the paper's Figure 2, State", "Restart"
+)
+class SendBeforePersist(Raft):
+    """Messages are sent before the state that they confirm is on disk."""
+
+    def order_outputs(
+        self, writes: tuple[core.Persist, ...], others: tuple[core.Output, ...]
+    ) -> tuple[core.Output, ...]:
+        return (*others, *writes)
+
+
+@mutant("Leader Completeness", Bounds(terms=2, entries=0, crashes=1), "rethinkdb #5289", "Restart")
+class ForgetLog(Raft):
+    """The log is kept in memory only."""
+
+    def durable_writes(self, before: core.ServerState, after: core.ServerState) -> tuple[core.Persist, ...]:
+        return tuple(
+            replace(write, first_index=1, entries=(), snapshot=None) for write in super().durable_writes(before, after)
+        )
+
+
+# Replication
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(terms=4, entries=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),)),
+    "logcabin #44, PySyncObj #169, nats-server #7955",
+    "AdvanceCommitIndex",
+)
+class CommitOldTerms(Raft):
+    """A leader commits entries of earlier terms by counting replicas (the paper's Figure 8)."""
+
+    def leader_commit_index(self, state: core.ServerState) -> int:
+        return max(state.commit_index, self.index_held_by_quorum(state))
+
+
+@mutant("Leader Completeness", Bounds(terms=2, entries=1), "hashicorp/raft #113, CCF #5991", "HandleAppendEntries")
+class TruncateAlways(Raft):
+    """A follower that receives entries first deletes all entries after the previous one, even without a conflict."""
+
+    def merged_log(self, log: core.Log, prev_log_index: int, entries: core.Entries) -> core.Log:
+        if not entries:
+            return log
+        return super().merged_log(log.up_to(max(prev_log_index, log.first_index - 1)), prev_log_index, entries)
+
+
+@mutant("Leader Completeness", Bounds(terms=2, entries=1), "RaftOS #26", "HandleAppendEntries")
+class HeartbeatTruncates(Raft):
+    """A follower that receives a heartbeat deletes all entries after the heartbeat's prev_log_index."""
+
+    def merged_log(self, log: core.Log, prev_log_index: int, entries: core.Entries) -> core.Log:
+        if entries:
+            return super().merged_log(log, prev_log_index, entries)
+        return log.up_to(max(prev_log_index, log.first_index - 1))
+
+
+@mutant("Leader Append-Only", Bounds(terms=1, entries=1), "the paper's Figure 3", "ClientRequest")
+class OverwriteUncommitted(Raft):
+    """A leader deletes its uncommitted entries when it appends a new one."""
+
+    def appended_log(self, state: core.ServerState, entry: core.Entry) -> core.Log:
+        return state.log.up_to(state.commit_index).extended((entry,))
+
+
+@mutant("Log Matching", Bounds(terms=3, entries=0), "section 5.3", "HandleAppendEntries")
+class NoConsistencyCheck(Raft):
+    """A follower appends entries without comparing the term of the previous entry."""
+
+    def log_matches(self, log: core.Log, prev_log_index: int, prev_log_term: int) -> bool:
+        return prev_log_index <= log.last_index
+
+
+@mutant(
+    "Next Index Follows Match Index",
+    Bounds(terms=2, entries=0, batch=1),
+    "this implementation, found in review: a follower was wedged for the whole term",
+    invisible=NEXT_INDEX,
+)
+class CountOldRefusals(Raft):
+    """A leader decreases next_index for an old rejection of entries that the follower has acknowledged since."""
+
+    def counts_rejection(self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse) -> bool:
+        return response.index > 0 and response.index == state.next_index[follower] - 1
+
+
+@mutant(
+    "Committed Entries Stay",
+    Bounds(terms=1, entries=1, batch=1),
+    "copycat #265, rabbitmq/ra #508",
+    "HandleAppendEntries",
+)
+class CommitBeyondMatch(Raft):
+    """A follower's commit index is the leader's, even beyond the entries known to match."""
+
+    def follower_commit_index(self, commit_index: int, leader_commit: int, last_new_index: int) -> int:
+        return max(commit_index, leader_commit)
+
+
+@mutant("Commit Index Never Goes Back", Bounds(terms=1, entries=0), "PySyncObj #166", "HandleAppendEntries")
+class CommitGoesBack(Raft):
+    """Old messages decrease a follower's commit index."""
+
+    def follower_commit_index(self, commit_index: int, leader_commit: int, last_new_index: int) -> int:
+        return min(leader_commit, last_new_index)
+
+
+@mutant(
+    "Match Index Never Goes Back", Bounds(terms=1, entries=1), "PySyncObj #167, RaftOS #25", "HandleAcknowledgement"
+)
+class MatchGoesBack(Raft):
+    """Old responses decrease a leader's match_index."""
+
+    def advanced_match_index(self, match_index: int, acknowledged: int) -> int:
+        return acknowledged
+
+
+@mutant("Next Index Follows Match Index", Bounds(terms=2, entries=0), "little-raft #18", invisible=NEXT_INDEX)
+class EveryRejectionBacksUp(Raft):
+    """Each rejection lowers next_index, also a repeated one."""
+
+    def handle_rejection(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        lower = core.with_item(state.next_index, follower, state.next_index[follower] - 1)
+        return core.Step(replace(state, next_index=lower) if response.index else state)
+
+
+# Snapshots
+
+
+@mutant("Leader Completeness", Bounds(terms=2, entries=1, compactions=1), "NuRaft #668", "HandleRequestVote")
+class LastTermOfNoEntry(Raft):
+    """A voter without entries after its snapshot uses 0 as its last term."""
+
+    def is_log_up_to_date(self, request: core.VoteRequest, log: core.Log) -> bool:
+        last_term = log.entries[-1].term if log.entries else 0
+        return (request.last_log_term, request.last_log_index) >= (last_term, log.last_index)
+
+
+@mutant(
+    "Log Matching", Bounds(servers=2, terms=1, entries=1, compactions=1), "willemt/raft #118", "HandleAppendEntries"
+)
+class AppendBehindSnapshot(Raft):
+    """A follower appends entries after its snapshot although the snapshot already contains them."""
+
+    def merged_log(self, log: core.Log, prev_log_index: int, entries: core.Entries) -> core.Log:
+        return super().merged_log(log, max(prev_log_index, log.snapshot.last_included_index), entries)
+
+
+@mutant("Log Matching", Bounds(terms=1, entries=1, compactions=1), "willemt/raft #118", "AppendEntries")
+class SnapshotOneTooLate(Raft):
+    """A follower that lacks only the last entry of a snapshot gets the entries after it, one index too low."""
+
+    def needs_snapshot(self, log: core.Log, next_index: int) -> bool:
+        return next_index < log.snapshot.last_included_index
+
+    def entries_from(self, log: core.Log, next_index: int, limit: int) -> tuple[int, core.Entries]:
+        known = next_index >= log.first_index
+        return super().entries_from(log, next_index, limit) if known else (0, log.entries[:limit])
+
+
+@mutant("Terms Never Go Back", Bounds(terms=2, entries=0, compactions=1), "willemt/raft #118", "UpdateTerm")
+class SnapshotSetsTerm(Raft):
+    """Loading a snapshot sets current_term to the term of its last entry."""
+
+    def restored(self, state: core.ServerState, snapshot: core.Snapshot) -> core.ServerState:
+        return replace(super().restored(state, snapshot), current_term=snapshot.last_included_term)
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(terms=2, entries=1, heartbeats=1, compactions=1),
+    "camunda #6092",
+    "HandleAppendEntries",
+)
+class SnapshotDropsSuffix(Raft):
+    """An installed snapshot replaces the whole log, including later entries."""
+
+    def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
+        return core.Log((), snapshot)
+
+
+@mutant(
+    "Commit Index Never Goes Back",
+    Bounds(terms=1, entries=1, compactions=2),
+    "hashicorp/raft #248",
+    "HandleAppendEntries",
+)
+class InstallStaleSnapshot(Raft):
+    """A server installs a snapshot even if it has applied later entries."""
+
+    def installs_snapshot(self, state: core.ServerState, snapshot: core.Snapshot) -> bool:
+        return True
+
+    def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
+        is_behind = snapshot.last_included_index < log.snapshot.last_included_index
+        return core.Log((), snapshot) if is_behind else super().installed_log(log, snapshot)
+
+
+@mutant(
+    "Committed Entries Stay", Bounds(terms=1, entries=1, compactions=1), "etcd #8091 (raftexample)", "AppendEntries"
+)
+class CompactUncommitted(Raft):
+    """A snapshot replaces the whole log, including entries that are not applied yet."""
+
+    def compacted_log(self, log: core.Log, index: int, content: bytes) -> core.Log:
+        return super().compacted_log(log, log.last_index, saved(whole(log)))
+
+
+@mutant("Log Matching", Bounds(servers=2, terms=1, entries=1, crashes=1, compactions=1), "goraft/raft #99", "Restart")
+class ForgetSnapshot(Raft):
+    """A restarted server forgets its snapshot, and numbers the entries after it from 1."""
+
+    def start(self, server: int, disk: core.DurableState = core.EMPTY_DISK) -> core.ServerState:
+        return super().start(server, replace(disk, log=core.Log(disk.log.entries)))
+
+
+@mutant(
+    "Refines the Specification",
+    Bounds(terms=2, entries=1, heartbeats=1, compactions=1, candidates={1: 0, 2: 1}),
+    "hashicorp/raft #697",
+    "HandleAppendEntries",
+)
+class SnapshotKeepsConflict(Raft):
+    """Entries survive an installed snapshot although the log conflicts with it."""
+
+    def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
+        return log.compacted_to(snapshot)
+
+
+# Members
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(servers=3, terms=2, entries=0, changes=2),
+    "redpanda #17675",
+    "ChangeConfiguration",
+)
+class ChangeWhilePending(Raft):
+    """A leader removes a second voter before the removal of the first one is committed."""
+
+    def is_last_change_committed(self, state: core.ServerState) -> bool:
+        return True
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(servers=4, terms=3, entries=0, changes=2, candidates={1: 0, 2: 1, 3: 0}, cut=((0, 2), (2, 3))),
+    "copycat #23, braft #182, the correction of 2015 to thesis 4.1",
+    "ChangeConfiguration",
+)
+class ChangeBeforeOwnCommit(Raft):
+    """A new leader changes the members before it has committed an entry of its own term."""
+
+    def has_committed_in_term(self, state: core.ServerState) -> bool:
+        return True
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(terms=2, entries=0, changes=1, spares=1, learners=True, candidates={1: 0, 2: 1}),
+    "thesis 4.2.1",
+    "AdvanceCommitIndex",
+)
+class CountLearners(Raft):
+    """A leader commits an entry when it and a learner have it."""
+
+    def index_held_by_quorum(self, state: core.ServerState) -> int:
+        members = self.configuration(state)
+        held = [state.match_index[member] for member in members.members]
+        return greatest_index_held_by(self.quorum(len(members.voters)), held)
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(terms=2, entries=0, crashes=1, changes=2, candidates={1: 0, 2: 2}),
+    "d-engine #431",
+    "BecomeLeader",
+)
+class MembersFromFile(Raft):
+    """After a restart, a server has the members from its configuration file until it applies an entry."""
+
+    def configuration(self, state: core.ServerState) -> core.Configuration:
+        has_applied = state.commit_index > state.log.snapshot.last_included_index
+        return super().configuration(state) if has_applied else self.first_configuration
+
+
+@mutant(
+    "Refines the Specification",
+    Bounds(terms=2, entries=0, changes=1, compactions=1, candidates={1: 0, 2: 1}),
+    "canonical/raft #250",
+    "Apply",
+)
+class SnapshotHasUncommittedMembers(Raft):
+    """A snapshot has the last members in the log, even if they are not committed."""
+
+    def compacted_log(self, log: core.Log, index: int, content: bytes) -> core.Log:
+        last, compacted = log.configuration_at(log.last_index), super().compacted_log(log, index, content)
+        return replace(compacted, snapshot=replace(compacted.snapshot, configuration=last))
+
+
+@mutant(
+    "Leader Completeness",
+    Bounds(terms=2, entries=0, compactions=1, changes=2, spares=1, candidates={1: 0, 2: 2}, cut=((1, 3), (2, 3))),
+    "openraft #1808, scylladb #9551",
+    "BecomeLeader",
+)
+class SnapshotKeepsOldMembers(Raft):
+    """A server that installs a snapshot keeps the members that its own log had."""
+
+    def installed_log(self, log: core.Log, snapshot: core.Snapshot) -> core.Log:
+        own = log.configuration_at(log.last_index)
+        return super().installed_log(log, replace(snapshot, configuration=own))
+
+
+# Leadership
+
+
+@mutant(
+    "One Vote a Term",
+    Bounds(terms=1, entries=0, quorum_timeouts=1),
+    "hazelcast #16643, nats-server #7698, redpanda #14",
+    "HandleRequestVote",
+)
+class StepAsideClearsVote(Raft):
+    """A leader that does not hear from a quorum steps down and forgets its vote."""
+
+    def step_down_in_term(self, state: core.ServerState) -> core.ServerState:
+        return replace(super().step_down_in_term(state), voted_for=None)
+
+
+# Reads
+
+
+@mutant("Linearizable Reads", Bounds(terms=2, entries=0, reads=1), "etcd #7331, redisraft PR #22", invisible=READS)
+class ReadBeforeOwnCommit(Raft):
+    """A new leader answers reads at its commit index before it has committed an entry of its own term."""
+
+    def read_index(self, state: core.ServerState) -> int:
+        return state.commit_index
+
+
+@mutant(
+    "Linearizable Reads",
+    Bounds(terms=2, entries=0, reads=2, candidates={1: 0, 2: 1}),
+    "etcd #20418 (raft PR #397)",
+    invisible=READS,
+)
+class LateHeartbeatConfirms(Raft):
+    """A response to an earlier heartbeat confirms a later read."""
+
+    def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
+        return self.is_quorum(state, {state.id, *(server for server, acked in enumerate(state.acked_round) if acked)})
+
+
+@mutant("Linearizable Reads", Bounds(terms=2, entries=0, reads=1), "thesis 6.4", invisible=READS)
+class ReadWithoutConfirming(Raft):
+    """A leader answers reads without checking that it is still the leader."""
+
+    def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
+        return True
+
+
+@mutant(
+    "Linearizable Reads",
+    Bounds(
+        terms=2,
+        entries=0,
+        reads=1,
+        changes=1,
+        spares=1,
+        learners=True,
+        candidates={1: 0, 2: 1},
+        cut=((0, 2), (1, 3), (2, 3)),
+    ),
+    "hashicorp/raft #308, moved from the lease to ReadIndex",
+    invisible=READS,
+)
+class LearnerConfirmsLeader(Raft):
+    """The answer of a learner confirms the leader."""
+
+    def is_read_confirmed(self, state: core.ServerState, read: core.PendingRead) -> bool:
+        members = self.configuration(state)
+        answered = {state.id, *(s for s, acked in enumerate(state.acked_round) if acked >= read.read_round)}
+        return len(answered & members.members) >= self.quorum(len(members.voters))
+
+
+@mutant("Linearizable Reads", Bounds(terms=1, entries=0, reads=1), "thesis 6.4", invisible=READS)
+class ReadLocallyWithoutLeader(Raft):
+    """A server that knows no leader answers linearizable reads from its own state."""
+
+    def to_leader(self, state: core.ServerState, request: core.ClientMessage) -> core.Step:
+        if state.leader_id is None and isinstance(request, core.ReadIndexRequest):
+            return core.Step(state, (core.ReadReady(request.request_id),))
+        return super().to_leader(state, request)

@@ -1,0 +1,106 @@
+"""Cells of a check of Raft: each fixes the terms of the client entries, then of the crashes, then of the changes.
+
+No cell names a server, so symmetry is kept. An event that never happens fits every cell.
+"""
+
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from functools import partial
+from itertools import groupby, product
+from typing import Any
+
+from raftproof.engine import Mode, Result, explore
+from raftproof.engine.partitions import Cell
+from raftproof.engine.symmetry import AsymmetryError
+from raftproof.model import FORBID, ModelError, NoticingScenario, Step, System, Value
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.coverage import arcs_of, differs_from_raft
+from raftproof.raft.process import Node
+from raftproof.raft.properties import on_request, raft_properties
+from raftproof.raft.rules import code_of, variant_named
+from raftproof.raft.system import LIMITED_BY, History, Notice, Observer, raft_system
+
+COUNTS = ("requests", "crashes", "changes")
+"""The events by whose terms a check is divided, in this order."""
+
+MAX_PARTS = 27
+"""Cells that one division makes, unless a single event has more possible terms."""
+
+
+def events_of(bounds: Bounds) -> list[tuple[str, int]]:
+    """Return the events of a cell: each has its count, and the number of such events before it."""
+    return [(count, earlier) for count in COUNTS for earlier in range(getattr(bounds, LIMITED_BY[count]))]
+
+
+def terms_of(count: str, bounds: Bounds) -> range:
+    return range(0 if count == "crashes" else 1, bounds.terms + 1)
+
+
+class CellObserver(NoticingScenario):
+    """Forbids the events of other cells. It has the same ghosts as the undivided check."""
+
+    def __init__(self, bounds: Bounds, cell: Cell) -> None:
+        self._observer, self._terms = Observer(bounds), dict(zip(events_of(bounds), cell, strict=False))
+        self._counts = {count: terms_of(count, bounds) for count, _ in self._terms}
+        self.initial = self._observer.initial
+
+    def notice(self, pid: int, before: Node, input: Any, step: Step) -> Value | None:
+        if (noticed := self._observer.notice(pid, before, input, step)) is None:
+            return None
+        for count, terms in self._counts.items():
+            if getattr(noticed, count):  # broken rules may reach any term, and it must belong to a cell
+                return noticed, count, max(terms[0], min(before.server.current_term, terms[-1]))
+        return noticed, "", 0
+
+    def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
+        return self.observe(history, pid, before, input, Step(before)) is FORBID
+
+    def update(self, history: History, notice: tuple[Notice, str, int]) -> Value:
+        noticed, count, term = notice
+        if count and self._terms.get((count, getattr(history, count)), term) != term:
+            return FORBID
+        return self._observer.update(history, noticed)
+
+
+@dataclass(frozen=True)
+class RaftCheck:
+    """A check as plain values: a `Divisible`. `variant` and `properties` are names, `code` is from `code_of`."""
+
+    bounds: Bounds
+    variant: str | None
+    properties: tuple[str, ...]
+    mode: Mode
+    symmetry: bool
+    code: str
+
+    def parts(self, cell: Cell) -> list[Cell]:
+        rest = [count for count, _ in events_of(self.bounds)[len(cell) :]]
+        parts = [cell]
+        for count in rest:
+            terms = terms_of(count, self.bounds)
+            if len(parts) > 1 and (count != rest[0] or len(parts) * len(terms) > MAX_PARTS):
+                break
+            parts = [(*part, term) for part, term in product(parts, terms)]
+        return parts if len(parts) > 1 else []
+
+    def name(self, cell: Cell) -> str:
+        kinds = groupby(zip(events_of(self.bounds), cell, strict=False), key=lambda pair: LIMITED_BY[pair[0][0]])
+        return "; ".join(f"{kind} in terms {', '.join(str(t) for _, t in terms)}" for kind, terms in kinds) or "all"
+
+    def system(self, cell: Cell) -> System:
+        # Unlike Raft, own rules may be asymmetric in a way that only the audit reveals.
+        whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=self.variant is not None)
+        return replace(whole, scenario=CellObserver(self.bounds, cell)) if cell else whole
+
+    def explore(self, cell: Cell, **options: Any) -> Result:
+        if self.code != code_of(self.variant):
+            raise ModelError(f"the code of {self.variant} has changed, or is different on a worker")
+        variant = variant_named(self.variant)
+        known = (*raft_properties(self.bounds), *on_request(self.bounds, variant), differs_from_raft(self.bounds))
+        chosen = [checked for checked in known if checked.name in self.properties]
+        trace_arcs = partial(arcs_of, self.bounds, variant)
+        options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
+        with suppress(AsymmetryError):  # own rules may treat the servers differently
+            return explore(self.system(cell), chosen, symmetry=self.symmetry, **options)
+        options["fingerprints"] = False  # those with and without symmetry cannot be compared
+        return explore(self.system(cell), chosen, symmetry=False, **options)

@@ -1,0 +1,390 @@
+"""Runs the implementation in the checker: the real server's `step` function, its disk and its state machine.
+
+The disk changes only by the step's Persist outputs, and a restarted server knows only its disk. So the checker also
+verifies that the core persists the right data in the right order.
+
+The state machine changes only by the outputs Apply and Restore. It is the list of all applied entries, and a snapshot
+stores this list. So every entry can be recovered from a snapshot, and properties can refer to complete logs.
+"""
+
+from collections.abc import Iterable, Iterator
+from functools import lru_cache
+from itertools import product
+from types import UnionType
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, persisted
+from raftproof.engine.symmetry import Permutation
+from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
+from raftproof.raft.bounds import Bounds
+
+
+class Node(core.Value, frozen=True):
+    """A server, its disk, and the entries that its state machine has applied.
+
+    `crash_after` and `hears_leader` are about its next step alone; see CrashWithin and HearsLeader.
+    """
+
+    server: core.ServerState
+    disk: core.DurableState
+    crash_after: int | None = None
+    applied: core.Entries = ()
+    hears_leader: bool = False
+
+
+class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
+    """The server crashes between two steps and restarts from its disk. Its driver has saved `commit_index`."""
+
+    commit_index: int = 0
+
+
+class HearsLeader(core.Value, frozen=True, tag=True):
+    """In its next step, the server has recently heard from a leader. Inputs wait in queues, so any role is possible."""
+
+
+class CrashWithin(core.Value, frozen=True, tag=True):
+    """The server will crash in its next step, after the first `outputs` outputs."""
+
+    outputs: int
+
+
+class Lost(core.Value, frozen=True, tag=True):
+    """The last output of a torn step: the state that the server had in memory when it crashed."""
+
+    server: core.ServerState
+
+
+Announcement = CrashWithin | HearsLeader
+"""Inputs that the core does not see: they only prepare the next step."""
+
+ModelInput = core.Input | Crash | Announcement
+
+KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
+
+MAX_REFUSED = 3
+"""Different writes, and reads, that a server without a leader gets. A simulation has hundreds."""
+
+
+class RaftProcess:
+    """One server of a cluster, within bounds. All pids share one object."""
+
+    def __init__(self, raft: Raft, bounds: Bounds) -> None:
+        self.raft = raft
+        self.bounds = bounds
+
+    def initial(self, pid: int) -> Node:
+        server = self.raft.start(pid)
+        require_types(server, core.ServerState)
+        return Node(server, core.DurableState())
+
+    def inputs(self, node: Node) -> Iterable[ModelInput]:
+        """Yield the possible timeouts, requests and crashes; the scenario limits their number.
+
+        A driver can give any input in any role. Those that the role does not expect are executed here, and left out if
+        they have no effect.
+        """
+        yield from (input for input, is_expected in self._core_inputs(node) if is_expected or self._reacts(node, input))
+        if self.bounds.crashes:
+            yield from self._crashes(node)
+        if self.bounds.pre_vote and not node.hears_leader:
+            yield HearsLeader()
+
+    def ignored_inputs(self, node: Node) -> list[core.Input]:
+        """Return the inputs that `inputs` has executed and left out."""
+        return [
+            input for input, is_expected in self._core_inputs(node) if not (is_expected or self._reacts(node, input))
+        ]
+
+    def _core_inputs(self, node: Node) -> Iterator[tuple[core.Input, bool]]:
+        """Yield each input within the bounds, and whether it is expected to have an effect."""
+        server = node.server
+        leads = server.role is core.Role.LEADER
+        if server.current_term < self.bounds.terms:
+            yield core.ElectionTimeout(), not leads
+        if self.bounds.heartbeats:
+            yield core.HeartbeatTimeout(), leads
+        if self.bounds.quorum_timeouts:
+            yield core.CheckQuorum(), leads
+        yield from self._requests_of_operator(server)
+        if self.bounds.forwarding or not has_other_leader(server):
+            yield from self._requests_of_clients(has_leader=leads or has_other_leader(server))
+        if self.bounds.compactions:  # up to any applied entry, also too late; the content follows in `core_input`
+            for index in range(max(1, server.log.first_index - 2), server.commit_index + 1):
+                yield core.Compact(index, b""), index >= server.log.first_index
+
+    def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
+        """Yield changes and transfers. A change that a follower forwards is left to `raftproof.raft.progress`."""
+        if self.bounds.changes and not has_other_leader(server):
+            kinds = [kind for kind in KINDS_OF_CHANGE if self.bounds.learners or kind is not core.Membership.LEARNER]
+            for member, kind in product(range(self.bounds.all_servers), kinds):
+                yield core.ClientRequest(None, core.Change(member, kind)), False
+        if self.bounds.transfers:
+            for target in sorted(self.raft.configuration(server).voters):
+                yield core.TransferLeadership(target), server.role is core.Role.LEADER and target != server.id
+
+    def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
+        most = None if has_leader else MAX_REFUSED
+        for number in range(1, self.bounds.entries + 1)[:most]:
+            yield core.ClientRequest(command(number)), has_leader
+        for number in range(1, self.bounds.reads + 1)[:most]:
+            yield core.ReadRequest(number), has_leader
+
+    def _crashes(self, node: Node) -> Iterator[ModelInput]:
+        yield Crash()
+        if self.bounds.saved_commits:
+            yield from map(Crash, range(node.disk.log.first_index, len(node.applied) + 1))
+        if self.bounds.torn_steps and node.crash_after is None:
+            yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
+
+    def _reacts(self, node: Node, input: core.Input) -> bool:
+        """Return whether an input has an effect. A change that has been made already is like any other entry."""
+        try:
+            server, outputs = self.raft.step(node.server, core_input(node, input))
+            if isinstance(input, core.ClientRequest) and input.change and server.log != node.server.log:
+                members = members_in(whole(node.server.log), self.bounds)
+                return not (members == changed(members, input.change) == server.log.entries[-1].configuration)
+        except Exception:  # the step raises again, and is then reported with its path
+            return True
+        return server != node.server or outputs not in ((), (core.RefuseNoLeader(),))
+
+    def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
+        """Execute one step of the core and its outputs."""
+        match input:
+            case Crash(commit_index):
+                return self._restart(node.server.id, node.disk, commit_index)
+            case CrashWithin(outputs):
+                return Step(replace(node, crash_after=outputs))
+            case HearsLeader():
+                return Step(replace(node, hears_leader=True))
+        server, done = self.raft.step(node.server, core_input(node, input))
+        if server is node.server and not (done or node.hears_leader) and node.crash_after is None:
+            return Step(node)
+        require_types(server, core.ServerState)
+        for output in done:
+            require_types(output, core.Output)
+        if node.crash_after is not None:
+            return self._torn_step(node, server, done)
+        after = Node(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))
+        return Step(after, sends_of(done), done)
+
+    def _torn_step(self, node: Node, server: core.ServerState, outputs: tuple[core.Output, ...]) -> Step | Deferral:
+        """Execute only the first outputs, then crash.
+
+        Return DEFER if another crash has the same result. This is a crash before the step if the disk is unchanged and
+        nothing was sent. It is a crash after the step if the disk is the same as then and the network may lose the
+        missing messages.
+        """
+        done, rest = outputs[: node.crash_after], outputs[node.crash_after :]
+        disk = disk_after(node.disk, done)
+        has_answered = any(isinstance(output, core.Apply | core.ReadReady) for output in done)
+        is_as_before = disk == node.disk and not sends_of(done) and not has_answered
+        may_lose = self.bounds.lossy or self.bounds.network is Network.LOSSY_DUPLICATING
+        is_as_after = disk == disk_after(node.disk, outputs) and (may_lose or not sends_of(rest))
+        if is_as_before or is_as_after:
+            return DEFER
+        restarted = self._restart(server.id, disk)
+        return Step(restarted.state, sends_of(done), (*done, Lost(server)))
+
+    def _restart(self, pid: int, disk: core.DurableState, commit_index: int = 0) -> Step:
+        """Load the snapshot, and apply the entries up to the commit index, as `raftimpl.server.node.node` does."""
+        server = self.raft.start(pid, disk)
+        require_types(server, core.ServerState)
+        server = replace(server, commit_index=max(server.commit_index, commit_index))
+        applied = whole(disk.log)[: max(server.commit_index, disk.log.snapshot.last_included_index)]
+        return Step(Node(server, disk, applied=applied))
+
+
+@lru_cache(20_000)
+def require_types(value: Any, expected: Any) -> None:
+    """Raise TypeError unless a result of the core and all its fields have their declared types.
+
+    So a rule that returns None by mistake is reported with its path, not as an error of a property.
+    """
+    if not isinstance(value, expected):
+        raise TypeError(f"the core returns {value!r}: expected {getattr(expected, '__name__', 'an output')}")
+    try:
+        msgspec.msgpack.decode(msgspec.msgpack.encode(value), type=type(value))
+    except msgspec.ValidationError as error:
+        raise TypeError(f"the core returns an invalid {type(value).__name__}: {error}") from None
+    except TypeError:
+        pass  # own rules may add fields of any type
+
+
+def at_rest(node: Node) -> Node:
+    """Return a node without announcements for its next step."""
+    return Node(node.server, node.disk, applied=node.applied)
+
+
+def has_other_leader(server: core.ServerState) -> bool:
+    return server.leader_id is not None and server.role is not core.Role.LEADER
+
+
+def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
+    """Return the last configuration in a whole log. This does not depend on the rules that are checked."""
+    for entry in reversed(entries):
+        if entry.configuration:
+            return entry.configuration
+    return core.Configuration(frozenset(range(bounds.servers)))
+
+
+def changed(members: core.Configuration, change: core.Change) -> core.Configuration:
+    """Return the members that a change asks for. A server only moves from learner to voter to removed."""
+
+    def with_server(servers: frozenset[int], kind: core.Membership) -> frozenset[int]:
+        return servers | {change.server} if change.to is kind else servers
+
+    removed = with_server(members.removed, core.Membership.REMOVED)
+    voters = with_server(members.voters, core.Membership.VOTER) - removed
+    learners = with_server(members.learners, core.Membership.LEARNER) - removed - voters
+    return core.Configuration(voters, learners, removed)
+
+
+def is_delivery(input: ModelInput | Deliver, message: type | UnionType) -> bool:
+    return isinstance(input, Deliver) and isinstance(input.message, message)
+
+
+DECODER: msgspec.msgpack.Decoder[core.Entries] = msgspec.msgpack.Decoder(core.Entries)
+
+
+ENCODER = msgspec.msgpack.Encoder(order="deterministic")
+
+
+def saved(entries: core.Entries) -> bytes:
+    """Return the content of a snapshot after these entries."""
+    return ENCODER.encode(entries)
+
+
+@lru_cache(2_000)
+def entries_in(content: bytes) -> core.Entries:
+    """Return the entries in a snapshot with this content; none if it is empty."""
+    return DECODER.decode(content) if content else ()
+
+
+def whole(log: core.Log) -> core.Entries:
+    """Return all entries from index 1 on, including those that a snapshot replaced."""
+    return entries_in(log.snapshot.content) + log.entries if log.snapshot.content else log.entries
+
+
+def core_input(node: Node, input: core.Input | Deliver) -> core.Input:
+    """Return the input for the core. A compaction gets the content of the server's state machine."""
+    if isinstance(input, Deliver):
+        return core.Receive(input.sender, input.message, node.hears_leader)  # type: ignore[arg-type]
+    if isinstance(input, core.Compact):
+        return core.Compact(input.last_included_index, saved(node.applied[: input.last_included_index]))
+    return input
+
+
+def command(number: int) -> bytes:
+    return b"w%d" % number
+
+
+def disk_after(disk: core.DurableState, outputs: tuple[core.Output, ...]) -> core.DurableState:
+    for output in outputs:
+        if isinstance(output, core.Persist):
+            disk = persisted(disk, output)
+    return disk
+
+
+def applied_after(applied: core.Entries, outputs: Iterable[object]) -> core.Entries:
+    """Return the state machine after it has consumed outputs in their order."""
+    for output in outputs:
+        if isinstance(output, core.Apply):
+            applied = (*applied, output.entry)
+        elif isinstance(output, core.Restore):
+            applied = entries_in(output.snapshot.content)
+    return applied
+
+
+def sends_of(outputs: tuple[core.Output, ...]) -> tuple[Send, ...]:
+    return tuple(Send(output.to, output.message) for output in outputs if isinstance(output, core.Send))
+
+
+@lru_cache(100_000)
+def relabel_node(node: Node, permutation: Permutation) -> Node:
+    return replace(
+        node,
+        server=relabel_server(node.server, permutation),
+        disk=relabel_disk(node.disk, permutation),
+        applied=relabel_entries(node.applied, permutation),
+    )
+
+
+@lru_cache(100_000)
+def relabel_server(state: core.ServerState, permutation: Permutation) -> core.ServerState:
+    return replace(
+        state,
+        id=permutation[state.id],
+        voted_for=_renamed(state.voted_for, permutation),
+        log=relabel_log(state.log, permutation),
+        leader_id=_renamed(state.leader_id, permutation),
+        votes_granted=frozenset(permutation[server] for server in state.votes_granted),
+        next_index=_reordered(state.next_index, permutation),
+        match_index=_reordered(state.match_index, permutation),
+        acked_round=_reordered(state.acked_round, permutation),
+        pending_reads=tuple(replace(r, origin=permutation[r.origin]) for r in state.pending_reads),
+    )
+
+
+@lru_cache(100_000)
+def relabel_disk(disk: core.DurableState, permutation: Permutation) -> core.DurableState:
+    return replace(disk, voted_for=_renamed(disk.voted_for, permutation), log=relabel_log(disk.log, permutation))
+
+
+def relabel_log(log: core.Log, permutation: Permutation) -> core.Log:
+    """Rename the servers in all configurations of a log."""
+    if log.snapshot.configuration is None and not any(entry.configuration for entry in whole(log)):
+        return log
+    return replace(
+        log, entries=relabel_entries(log.entries, permutation), snapshot=relabel_snapshot(log.snapshot, permutation)
+    )
+
+
+def relabel_entries(entries: core.Entries, permutation: Permutation) -> core.Entries:
+    return tuple([relabel_entry(entry, permutation) if entry.configuration else entry for entry in entries])
+
+
+def relabel_entry(entry: core.Entry, permutation: Permutation) -> core.Entry:
+    return replace(entry, configuration=relabel_configuration(entry.configuration, permutation))
+
+
+def relabel_snapshot(snapshot: core.Snapshot, permutation: Permutation) -> core.Snapshot:
+    content = snapshot.content and saved(relabel_entries(entries_in(snapshot.content), permutation))
+    configuration = relabel_configuration(snapshot.configuration, permutation)
+    return replace(snapshot, content=content, configuration=configuration)
+
+
+def relabel_configuration(
+    configuration: core.Configuration | None, permutation: Permutation
+) -> core.Configuration | None:
+    if configuration is None:
+        return None
+    fields = (configuration.voters, configuration.learners, configuration.removed)
+    return core.Configuration(*(frozenset(permutation[server] for server in servers) for servers in fields))
+
+
+@lru_cache(100_000)
+def relabel_message(message: Any, permutation: Permutation) -> Any:
+    """Rename the servers in a message or an input."""
+    match message:
+        case core.AppendEntries(entries=entries) if any(entry.configuration for entry in entries):
+            return replace(message, entries=relabel_entries(entries, permutation))
+        case core.InstallSnapshot(snapshot=snapshot):
+            return replace(message, snapshot=relabel_snapshot(snapshot, permutation))
+        case core.ForwardedRequest(change=core.Change() as change) | core.ClientRequest(change=core.Change() as change):
+            return replace(message, change=replace(change, server=permutation[change.server]))
+        case core.TransferLeadership(target):
+            return core.TransferLeadership(permutation[target])
+    return message
+
+
+def _renamed(server: int | None, permutation: Permutation) -> int | None:
+    return None if server is None else permutation[server]
+
+
+def _reordered(values: tuple[int, ...], permutation: Permutation) -> tuple[int, ...]:
+    """Move each server's item to the position of its new id; only leaders have items."""
+    return tuple(values[permutation.index(new)] for new in range(len(values)))

@@ -1,0 +1,229 @@
+"""Progress: from every reachable state, the cluster recovers and serves requests when the network becomes calm.
+
+All messages in flight are lost. From then on, all servers run, and every message arrives once and in order. Leaders
+send heartbeats, and an election timeout expires only without a leader. This is one behaviour from each state.
+"""
+
+from collections import deque
+from functools import cache
+from itertools import count
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import leads
+from raftimpl.core.raft import Raft
+from raftproof.engine.semantics import describe
+from raftproof.model import Deliver, Property, always
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.labels import RaftLabels
+from raftproof.raft.process import Node, RaftProcess, at_rest, changed, members_in, whole
+
+PROGRESS = "Progress"
+
+MAX_DELIVERIES = 5_000
+"""Messages after one timeout or request. More count as an endless exchange."""
+
+MAX_HEARTBEATS = 50
+MAX_ATTEMPTS = 3
+"""Attempts at a transfer or a change, and election timeouts of each server."""
+
+FIRST_READ_ID = 10_000
+"""Above the ids of all reads that bounds allow."""
+
+LABELS = RaftLabels()
+
+Nodes = tuple[Node, ...]
+
+
+class StuckError(Exception):
+    """The cluster makes no progress; the text says how."""
+
+
+class Quiet(NamedTuple):
+    """A cluster without messages in flight, and the reads that were answered on the way, as (server, request id)."""
+
+    nodes: Nodes
+    answered: frozenset[tuple[int, int]]
+
+
+def progress(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return the claim that the cluster makes progress from every state, once the network is calm."""
+    cluster = CalmCluster(bounds, variant)
+
+    def explain(nodes: Nodes, _: None) -> str | None:
+        try:
+            cluster.serve_requests(cluster.settle(nodes).nodes)
+        except StuckError as error:
+            return f"if all messages are lost now, and none later, {error}"
+        return None
+
+    return always(
+        PROGRESS,
+        lambda *state: explain(*state) is None,
+        "cluster",
+        source="On a calm network, every member catches up, every request is answered, and a transfer ends.",
+        view=at_rest,
+        ghost_view=lambda _: None,
+        explain=explain,
+    )
+
+
+def leader_of(nodes: Nodes) -> core.ServerState | None:
+    """Return the leader with the highest term."""
+    leaders = (node.server for node in nodes if leads(node.server))
+    return max(leaders, key=lambda server: server.current_term, default=None)
+
+
+class CalmCluster:
+    """Runs a cluster on a calm network. Its methods raise StuckError.
+
+    Behaviours from different states soon meet, so results are cached.
+    """
+
+    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
+        self._bounds = bounds
+        self._process = RaftProcess(bounds.raft(variant), bounds)
+        self._step = cache(self._execute)
+        self._next_round = cache(self._run_round)
+        self.serve_requests = cache(self._serve_requests)
+
+    def settle(self, nodes: Nodes) -> Quiet:
+        """Let time pass until there is a leader, every member has caught up, and no read waits."""
+        answered: frozenset[tuple[int, int]] = frozenset()
+        for _ in range(MAX_HEARTBEATS):
+            after = self._next_round(nodes)
+            if after is None:
+                return Quiet(nodes, answered)
+            nodes = after.nodes
+            answered |= after.answered
+        raise StuckError(self._missing(nodes))
+
+    def _run_round(self, nodes: Nodes) -> Quiet | None:
+        """Send heartbeats, or elect a leader. Return None if nothing is missing."""
+        if not self._missing(nodes):
+            return None
+        if leader_of(nodes):
+            return self._give(nodes, [(pid, core.HeartbeatTimeout()) for pid in range(len(nodes))])
+        # Timeouts are random, so in the end a server with the most up-to-date log has the first one.
+        servers = sorted((node.server for node in nodes), key=lambda s: (-s.log.last_term, -s.log.last_index))
+        for server in servers * MAX_ATTEMPTS:
+            after = self._give(nodes, [(server.id, core.ElectionTimeout())])
+            nodes = after.nodes
+            if leader_of(nodes):
+                return after
+        raise StuckError("no leader is elected")
+
+    def _missing(self, nodes: Nodes) -> str | None:
+        leader = leader_of(nodes)
+        if leader is None:
+            return "no leader stays"
+        log = whole(leader.log)
+        members = members_in(log, self._bounds)
+        for pid in sorted(members.members):
+            server = nodes[pid].server
+            if nodes[pid].applied != log:
+                return f"s{pid} never catches up with s{leader.id}, which has {LABELS.value(log)}"
+            if (server.leader_id, server.current_term) != (leader.id, leader.current_term):
+                return f"s{pid} never learns that s{leader.id} leads term {leader.current_term}"
+            if server.pending_reads or server.confirmed_reads:
+                return f"a read waits at s{pid} forever"
+        return None if leader.id in members.voters else f"s{leader.id} is removed, but leads forever"
+
+    # Requests to a cluster that has settled
+
+    def _serve_requests(self, nodes: Nodes) -> None:
+        """Read and write; hand the leadership to each voter; update a member; replace the leader."""
+        self._read_and_write(nodes)
+        leader, members = self._leader_and_members(nodes)
+        for voter in sorted(members.voters - {leader}):
+            self._transfer(nodes, voter)
+        self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as for a new address
+        new = next(pid for pid in count() if pid not in members.members | members.removed)
+        nodes = self._change((*nodes, self._process.initial(len(nodes))), core.Change(new, core.Membership.LEARNER))
+        nodes = self._change(nodes, core.Change(new, core.Membership.VOTER))
+        self._change(nodes, core.Change(leader, core.Membership.REMOVED))
+
+    def _read_and_write(self, nodes: Nodes) -> None:
+        """Read at all members at once, and then write. A write could push a read that is stuck."""
+        members = sorted(self._leader_and_members(nodes)[1].members)
+        after = self._request(nodes, [(pid, core.ReadRequest(FIRST_READ_ID + pid)) for pid in members])
+        for pid in members:
+            if (pid, FIRST_READ_ID + pid) not in after.answered:
+                raise StuckError(f"a new read at s{pid} is never answered")
+        commands = {pid: b"n%d" % pid for pid in members}
+        after = self._request(nodes, [(pid, core.ClientRequest(command)) for pid, command in commands.items()])
+        for pid, command in commands.items():
+            times = [entry.command for entry in after.nodes[pid].applied].count(command)
+            if times != 1:
+                raise StuckError(f"a new write at s{pid} is applied {times} times")
+
+    def _transfer(self, nodes: Nodes, target: int) -> None:
+        first, _ = self._leader_and_members(nodes)
+        for _ in range(MAX_ATTEMPTS):
+            # Only one round of heartbeats: an election after a timeout would hide a transfer that has failed.
+            nodes = self._give(nodes, [(first, core.TransferLeadership(target))]).nodes
+            if leads(nodes[target].server):
+                return
+            nodes = self._give(nodes, [(first, core.HeartbeatTimeout())]).nodes
+        raise StuckError(f"a transfer of the leadership from s{first} to s{target} never ends")
+
+    def _change(self, nodes: Nodes, change: core.Change) -> Nodes:
+        """Request a change at a follower, if there is one, until it is committed."""
+        leader, members = self._leader_and_members(nodes)
+        asked = min(members.members - {leader}, default=leader)
+        applied = len(nodes[leader].applied)
+        for _ in range(MAX_ATTEMPTS):
+            nodes = self._request(nodes, [(asked, core.ClientRequest(None, change))]).nodes
+            later_entries = nodes[self._leader_and_members(nodes)[0]].applied[applied:]
+            if any(entry.configuration == changed(members, change) for entry in later_entries):
+                return nodes
+        raise StuckError(f"s{asked} {LABELS.input(core.ClientRequest(None, change))} in vain")
+
+    def _request(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
+        asked = self._give(nodes, inputs)
+        try:
+            settled = self.settle(asked.nodes)
+        except StuckError as error:
+            pid, input = inputs[-1]
+            raise StuckError(f"{error} (after s{pid} {LABELS.input(input)})") from None
+        return Quiet(settled.nodes, asked.answered | settled.answered)
+
+    def _leader_and_members(self, settled: Nodes) -> tuple[int, core.Configuration]:
+        leader = leader_of(settled)
+        assert leader is not None
+        return leader.id, members_in(whole(leader.log), self._bounds)
+
+    # The network
+
+    def _give(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
+        """Give inputs to servers, and deliver all messages that follow."""
+        now = list(nodes)
+        hears_leader = leader_of(nodes) is not None
+        answered: set[tuple[int, int]] = set()
+        queue = deque(inputs)
+        for _ in range(MAX_DELIVERIES):
+            pid, input = queue.popleft()
+            if 0 <= pid < len(now):
+                now[pid], deliveries, reads = self._step(now[pid], input, hears_leader)
+                queue += deliveries
+                answered.update(reads)
+            if not queue:
+                return Quiet(tuple(now), frozenset(answered))
+        raise StuckError(f"the servers answer each other without end: s{pid} {LABELS.input(input)}")
+
+    def _execute(
+        self, node: Node, input: Any, hears_leader: bool
+    ) -> tuple[Node, list[tuple[int, Deliver]], list[tuple[int, int]]]:
+        """Return the node after a step, the deliveries that it causes, and the reads that it answers."""
+        pid = node.server.id
+        try:
+            step: Any = self._process.step(replace(node, hears_leader=hears_leader), input)
+        except MemoryError:
+            raise
+        except Exception as error:
+            raise StuckError(f"s{pid} {LABELS.input(input)}, and raises {describe(error)}") from None
+        deliveries = [(to, Deliver(pid, message)) for to, message in step.sends]
+        reads = [(pid, output.request_id) for output in step.outputs if isinstance(output, core.ReadReady)]
+        return step.state, deliveries, reads

@@ -1,0 +1,314 @@
+"""Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
+
+A step is recorded as in a trace (`raftimpl.trace`), and explained like a step of any other implementation
+(`raftproof.refinement`).
+
+Each step is judged alone, for one server. That is enough: the guard and the effect of an action of server n depend only
+on the state of server n and on sent messages, never on the absence of a message (except that a new message has a new
+number). A received message was sent in an earlier step, which was judged too.
+
+The specification's term, vote and log are those in the server's memory. A crash is the action Restart, which keeps
+them, while the implementation restarts from its disk. This reveals data that was not persisted.
+"""
+
+from collections.abc import Iterator
+from functools import cache, lru_cache
+from typing import Any, NamedTuple
+
+import msgspec
+
+from raftimpl import trace
+from raftimpl.core import types as core
+from raftproof.engine import Counterexample
+from raftproof.model import Deliver, ModelError, Property, Step, always_step
+from raftproof.raft.process import (
+    Announcement,
+    Crash,
+    Lost,
+    ModelInput,
+    Node,
+    entries_in,
+    relabel_message,
+    relabel_server,
+    whole,
+)
+from raftproof.refinement.actions import Actions, ActionSequence, Refused
+from raftproof.refinement.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
+from raftproof.refinement.log import Log, LogEntry
+from raftproof.refinement.server import Server
+from raftproof.refinement.steps import TraceConfiguration, TraceState, TraceStep
+
+NAME = "Refines the Specification"
+
+REMEMBERED = 100_000
+"""Maximum number of cached judgements."""
+
+LEADER, CANDIDATE = core.Role.LEADER, core.Role.CANDIDATE
+
+RESPONSES = core.PreVoteResponse | core.RequestVoteResponse | core.AppendEntriesResponse
+"""For all other messages it does not matter who receives them."""
+
+
+class Observed(NamedTuple):
+    """A step as others can observe it: a server before and after, the received message, and the sent ones.
+
+    `restarted` is the server after a crash at the end of the step, or None. `voters` are those of the first
+    configuration.
+    """
+
+    before: core.ServerState
+    received: core.Receive | None
+    after: core.ServerState
+    sends: tuple[core.Send, ...]
+    restarted: core.ServerState | None
+    voters: frozenset[int] = frozenset()
+
+
+def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
+    """Return what others can observe of a step in the model.
+
+    A crash within the step can lose a part of it. The lost part counts only if another server knows of it.
+    """
+    after: Node = step.state  # type: ignore[assignment]
+    sends: Any = tuple([core.Send(sent.to, sent.message) for sent in step.sends])  # type: ignore[arg-type]
+    if isinstance(input, Crash):
+        return Observed(before.server, None, before.server, (), after.server)
+    received = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else None  # type: ignore[arg-type]
+    if before.crash_after is None or isinstance(input, Announcement):
+        return Observed(before.server, received, after.server, sends, None)
+    *done, lost = step.outputs
+    assert isinstance(lost, Lost)
+    known = trace.known_of_torn_step(before.server, lost.server, after.disk, done)  # type: ignore[arg-type]
+    return Observed(before.server, received if known is lost.server else None, known, sends, after.server)
+
+
+@lru_cache(REMEMBERED)
+def visible(server: core.ServerState, servers: int = 0) -> core.ServerState:
+    """Return a server with those fields alone that are in the specification. Its log is whole, without a snapshot.
+
+    A leader gets a match index for each of `servers`, also for those that have not joined yet.
+    """
+    leads = server.role is LEADER
+    match_index = server.match_index + (0,) * (servers - len(server.match_index))
+    return core.ServerState(
+        server.id,
+        server.current_term,
+        server.voted_for,
+        core.EMPTY_LOG.extended(whole(server.log)),
+        role=server.role,
+        commit_index=server.commit_index,
+        votes_granted=server.votes_granted if server.role is CANDIDATE else frozenset(),
+        match_index=tuple([0 if p == server.id else i for p, i in enumerate(match_index)]) if leads else (),
+    )
+
+
+class Refinement:
+    """Judges the steps of the servers of a cluster; `servers` are its first voters, `spares` more can join."""
+
+    def __init__(self, servers: int, spares: int = 0) -> None:
+        self._names = [f"s{server}" for server in range(servers + spares)]
+        self._voters = frozenset(range(servers))
+        self._actions = Actions(lambda change, _, members: change == members, when_appended=True)
+        for name in self._names:
+            self._actions.add_server(name)
+        self._known: dict[Observed, bool] = {}
+
+    def holds(self, before: Node, input: ModelInput | Deliver, step: Step) -> bool:
+        """Return whether a step is a sequence of actions of the specification.
+
+        Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
+        1.
+        """
+        stays = step.state.server is before.server  # type: ignore[attr-defined]
+        if stays and all(is_refusal(sent.message, before.server) for sent in step.sends):
+            return True
+        key = self._renamed(observed(before, input, step))
+        if key.before == key.after and not key.restarted and all(is_refusal(s.message, key.after) for s in key.sends):
+            return True
+        if key not in self._known:
+            if len(self._known) >= REMEMBERED:
+                self._known.clear()
+            self._known[key] = self._judge(key) is None
+        return self._known[key]
+
+    def refusal(self, before: Node, input: ModelInput | Deliver, step: Step) -> Refused | None:
+        """Return why the specification refuses a step; None if it allows it."""
+        return self._judge(self._visible(observed(before, input, step)))
+
+    def actions(self, before: Node, input: ModelInput | Deliver, step: Step) -> list[str]:
+        """Return the names of the actions that a step consists of, each once; none if it is refused."""
+        try:
+            return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
+        except Refused:
+            return []
+
+    def _visible(self, step: Observed) -> Observed:
+        before, received, after, sends, restarted, _ = step
+        return Observed(
+            visible(before), received, visible(after), sends, restarted and visible(restarted), self._voters
+        )
+
+    def explanation(self, before: Node, input: ModelInput | Deliver, step: Step) -> str | None:
+        """Return in words why the specification refuses a step; None if it allows it."""
+        refusal = self.refusal(before, input, step)
+        return str(refusal) if refusal else None
+
+    def _renamed(self, step: Observed) -> Observed:
+        """Return the step with the server renamed to 0, and the sender of its message to 1."""
+        n, received = step.before.id, step.received
+        order = [n, *([received.sender] if received else [])]
+        order += [p for p in range(len(self._names)) if p not in order]
+        names = tuple([order.index(p) for p in range(len(order))])
+
+        def renamed(server: core.ServerState) -> core.ServerState:
+            if server.match_index and len(server.match_index) > len(names):
+                raise ModelError(
+                    f"{NAME!r} was claimed of {len(names)} servers; a leader has {len(server.match_index)}"
+                )
+            return relabel_server(visible(server, len(names)), names)
+
+        before = renamed(step.before)
+        sends = ((names[s.to] if isinstance(s.message, RESPONSES) else 0, s.message) for s in step.sends)
+        voters = frozenset([names[server] for server in self._voters])
+        return Observed(
+            before,
+            core.Receive(1, relabel_message(received.message, names)) if received else None,
+            before if step.after is step.before else renamed(step.after),
+            tuple(core.Send(to, relabel_message(message, names)) for to, message in dict.fromkeys(sends)),
+            renamed(step.restarted) if step.restarted else None,
+            voters,
+        )
+
+    def _judge(self, step: Observed) -> Refused | None:
+        try:
+            self._explain(step)
+        except Refused as refused:
+            return refused
+        return None
+
+    def _explain(self, observed: Observed) -> list[str]:
+        """Take and return the actions that a step consists of. Raises Refused if one is not possible."""
+        before, received, after, sends, restarted, voters = observed
+        name, first = self._names[before.id], members_of(core.Configuration(voters))
+        sequence = ActionSequence(self._actions, name, self._server(before, first))
+        step = msgspec.convert(trace.step_record(self._names, before, received, after, sends), TraceStep)
+        self._actions.reached.clear()
+        if received:
+            self._actions.reached.add(received.message.term)
+        if restarted:
+            self._actions.reached.add(after.current_term)  # the election that it started may be lost with the crash
+        carried = entries_in_message(received.message)[1] if received else ()
+        content = content_of(step.message, Server(log=log_of(carried))) if step.message else None
+        infer_actions(sequence, step, content, log_of(after.log.entries))
+        require_equal(sequence, step.state, log_of(after.log.entries))
+        for refusal in unexplained_counts(sequence, step.state, dict(sequence_match(before, self._names))):
+            raise refusal
+        for message in step.sends:
+            check_sent(sequence, message)
+        check_commands(before, received, after, sends)
+        if restarted:
+            sequence.restart(restarted.commit_index, 0, first)
+            state = msgspec.convert(trace.state_record(self._names, restarted), TraceState)
+            require_equal(sequence, state, log_of(restarted.log.entries))
+        return sequence.taken
+
+    def _server(self, state: core.ServerState, first: TraceConfiguration) -> Server:
+        """Return the server as the specification's actions see it; `first` is the first configuration."""
+        server = Server(
+            current_term=state.current_term,
+            voted_for=None if state.voted_for is None else self._names[state.voted_for],
+            log=log_of(state.log.entries),
+            candidate=state.role is CANDIDATE,
+            leader=state.role is LEADER,
+            commit_index=state.commit_index,
+            votes_granted=frozenset([self._names[server] for server in state.votes_granted]),
+            match_index=tuple(sequence_match(state, self._names)),
+            configuration=first,
+            configurations=((0, first),),
+        )
+        return self._actions.configured(server)
+
+
+def is_refusal(message: Any, sender: core.ServerState) -> bool:
+    """Return whether a message is a refusal in the sender's term. A server may refuse anything at any time."""
+    if message.term != sender.current_term:
+        return False
+    match message:
+        case core.PreVoteResponse(vote_granted=granted) | core.RequestVoteResponse(vote_granted=granted):
+            return not granted
+        case core.AppendEntriesResponse(success=granted):
+            return not granted
+    return False
+
+
+def sequence_match(state: core.ServerState, names: list[str]) -> Iterator[tuple[str, int]]:
+    """Yield the other servers' match indexes above 0."""
+    return ((names[p], index) for p, index in enumerate(state.match_index) if index and p != state.id)
+
+
+@lru_cache(10_000)
+def log_of(entries: core.Entries) -> Log:
+    """Return the log with the terms and configurations of these entries."""
+    return Log().followed_by(
+        LogEntry(entry.term, members_of(entry.configuration) if entry.configuration else None) for entry in entries
+    )
+
+
+def members_of(configuration: core.Configuration) -> TraceConfiguration:
+    """Return a configuration with the names of the servers."""
+    voters, learners = (
+        frozenset([f"s{server}" for server in servers]) for servers in (configuration.voters, configuration.learners)
+    )
+    return TraceConfiguration(voters, learners=learners)
+
+
+def entries_in_message(message: core.Message) -> tuple[int, core.Entries]:
+    """Return the index before the first entry, and the entries; none if the message cannot have any."""
+    if isinstance(message, core.InstallSnapshot):
+        return 0, entries_in(message.snapshot.content)
+    return (message.prev_log_index, message.entries) if isinstance(message, core.AppendEntries) else (0, ())
+
+
+def check_commands(
+    before: core.ServerState, received: core.Receive | None, after: core.ServerState, sends: tuple[core.Send, ...]
+) -> None:
+    """Check the commands of entries; the actions see only their terms.
+
+    A server has each entry from its own log or from the message, unless it leads and has appended it. It sends
+    only entries of its log. Raises Refused.
+    """
+    known = before.log.entries
+    log = after.log.entries
+    leads = after.role is LEADER or (before.role is LEADER and before.current_term == after.current_term)
+    prev, entries = entries_in_message(received.message) if received else (0, ())
+    given = dict(enumerate(entries, prev + 1))
+    for index, entry in enumerate(log, 1):
+        is_kept = index <= len(known) and known[index - 1] == entry
+        is_appended = index > len(known) and leads
+        if not (is_kept or is_appended or given.get(index) == entry):
+            raise Refused("HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command")
+    for sent in sends:
+        prev, entries = entries_in_message(sent.message)
+        if log[prev : prev + len(entries)] != entries:
+            raise Refused("AppendEntries", "it sends entries with other commands than its log has")
+
+
+def refused_at(found: Counterexample) -> str | None:
+    """Return the name of the action that refuses a behaviour's last step, None if allowed."""
+    pid, input, _ = found.events[-1]
+    step, states = found.steps[-1], found.states[found.length - 1].processes
+    before: Node = states[pid]  # type: ignore[assignment]
+    refusal = refinement(len(states)).refusal(before, input, step) if step else None  # type: ignore[arg-type]
+    return refusal.action if refusal else None
+
+
+@cache
+def refinement(servers: int, spares: int = 0) -> Refinement:
+    return Refinement(servers, spares)
+
+
+def refines(servers: int, spares: int = 0) -> Property:
+    """Return the claim that every step of a cluster is a sequence of specified actions."""
+    judge = refinement(servers, spares)
+    source = "every step is a sequence of actions of the specification, raftspec.raft"
+    return always_step(NAME, judge.holds, source=source, symmetric=True, explain=judge.explanation)

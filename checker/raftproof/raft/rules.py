@@ -1,0 +1,96 @@
+"""Rules of your own: a subclass of `Raft`, named as "module:Class".
+
+The name of a variant is that of a mutant, that of own rules, or "mutant+module:Class" for a mutant of own rules.
+"""
+
+import sys
+import sysconfig
+from importlib import import_module
+from pathlib import Path
+from types import ModuleType
+
+from raftimpl.core.raft import Raft
+from raftproof.engine.semantics import describe
+from raftproof.model import ModelError
+from raftproof.raft.mutants import mutant_named
+from raftproof.tasks import PACKAGES, digest_of, source_digest
+
+DIGESTS: dict[ModuleType, str] = {}
+"""The hashes of modules as they were at their import."""
+
+
+def variant_name(mutant: str | None, rules: str | None) -> str | None:
+    """Return the name for the options --mutant and --rules. Raises ModelError for invalid rules."""
+    if rules is not None:
+        own = import_rules(rules)
+        if all(getattr(own, rule) is method for rule, method in vars(Raft).items() if callable(method)):
+            print(f"raftproof: warning: {rules} overrides no method of Raft", file=sys.stderr)
+    return "+".join(filter(None, (mutant, rules))) or None
+
+
+def split_name(name: str | None) -> tuple[str | None, str | None]:
+    """Return the mutant and the own rules in a name."""
+    mutant, _, rules = (name or "").rpartition("+")
+    return (mutant or None, rules) if ":" in rules else (name, None)
+
+
+def variant_options(name: str | None) -> list[str]:
+    """Return the options that choose a variant."""
+    options = zip(("--mutant", "--rules"), split_name(name), strict=True)
+    return [word for option, value in options if value for word in (option, value)]
+
+
+def variant_text(name: str | None) -> str:
+    """Return a variant as the end of a list, such as ", mutant forget-log"."""
+    return "".join(f", {kind} {part}" for kind, part in zip(("mutant", "rules"), split_name(name), strict=True) if part)
+
+
+def variant_named(name: str | None) -> type[Raft]:
+    """Return the class of a variant. Raises ModelError. It imports a module: never pass it a name from a file."""
+    mutant, rules = split_name(name)
+    own = import_rules(rules) if rules else Raft
+    broken = mutant_named(mutant).variant if mutant else Raft
+    if issubclass(own, broken):
+        return own
+    return broken if own is Raft else type(broken.__name__, (broken, own), {"__doc__": broken.__doc__})
+
+
+def code_of(variant: str | None) -> str:
+    """Return a hash of the code of raftproof and of a variant. Raises ModelError."""
+    if not (rules := split_name(variant)[1]):
+        return source_digest()
+    import_rules(rules)
+    return source_digest() + import_with_digest(rules.partition(":")[0])[1]
+
+
+def import_with_digest(name: str) -> tuple[ModuleType, str]:
+    """Import a module; also return a hash of its file and of those that it imports, except installed libraries."""
+    before = set(sys.modules)
+    module = import_module(name)
+    if module not in DIGESTS:
+        libraries = tuple(sysconfig.get_path(kind) for kind in ("stdlib", "purelib", "platlib"))
+        files = []
+        for each in sorted({name, *sys.modules.keys() - before}):
+            file, package = getattr(sys.modules[each], "__file__", None) or "", each.partition(".")[0]
+            is_own = package == name.partition(".")[0] or not file.startswith(libraries)
+            files += [Path(file)] if is_own and package not in PACKAGES and Path(file).is_file() else []
+        DIGESTS[module] = digest_of(files)
+    return module, DIGESTS[module]
+
+
+def import_rules(name: str) -> type[Raft]:
+    """Import a class, from an installed module or from the current folder. Raises ModelError."""
+    module, _, attribute = name.partition(":")
+    if not all(part.isidentifier() for part in (*module.split("."), attribute)) or module.endswith(".py"):
+        raise ModelError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")
+    if str(Path.cwd()) not in sys.path:
+        sys.path.append(str(Path.cwd()))
+    try:
+        loaded, _ = import_with_digest(module)
+        found = getattr(loaded, attribute, None)
+        if isinstance(found, type) and issubclass(found, Raft):
+            found(3, 1, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
+            return found
+    except (Exception, SystemExit) as error:
+        raise ModelError(f"cannot load --rules {name}: {describe(error)}") from error
+    raise ModelError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft in {loaded}")

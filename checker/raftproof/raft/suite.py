@@ -1,0 +1,242 @@
+"""The suite: small, complete explorations that together execute the whole core.
+
+States multiply with each kind of event, so no single exploration can have all kinds. But a bug needs only a few.
+Its first wrong step is enough, because each step is compared with the specification and the contract.
+
+`python -m benchmarks.mutation` measures how many bugs the suite finds.
+"""
+
+import signal
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import asdict, replace
+from typing import NamedTuple
+
+from raftproof.budget import Limits, Watch, default_memory
+from raftproof.engine import Mode, Result
+from raftproof.engine.partitions import MIN_CELL_BYTES, lacks_time
+from raftproof.model import Kind
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.coverage import DIFFERS
+from raftproof.raft.fault_tolerance import AVAILABILITY
+from raftproof.raft.partitions import RaftCheck
+from raftproof.raft.progress import PROGRESS
+from raftproof.raft.properties import raft_properties
+from raftproof.raft.rules import code_of
+from raftproof.tasks import Tasks
+
+
+class Exploration(NamedTuple):
+    """A part of the suite. It checks all safety properties, and those in `also`; it must reach `witnesses`."""
+
+    name: str
+    bounds: Bounds
+    witnesses: tuple[str, ...] = ()
+    also: tuple[str, ...] = ()
+
+    @property
+    def claims(self) -> tuple[str, ...]:
+        """The names of the properties that must always hold."""
+        return (*(each.name for each in raft_properties(self.bounds) if each.kind is Kind.ALWAYS), *self.also)
+
+
+MAX_STATES = 2_000_000
+"""The default limit of one exploration: changed rules may have infinitely many states."""
+
+GRACE_S = 5
+"""A worker is interrupted this long after the limit of time."""
+
+MAX_ALARM_S = 10**8
+
+S0_LEADS = {1: 0}
+S0_THEN_S1 = {1: 0, 2: 1}
+
+SUITE = (
+    Exploration(
+        "one server",
+        Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
+        ("A leader steps aside",),
+        also=(PROGRESS,),
+    ),
+    Exploration(
+        "elections",
+        Bounds(entries=0, crashes=1),
+        (
+            "A leader is elected",
+            "Leaders of two terms",
+            "A vote is refused for a stale log",
+            "A server restarts after a vote",
+        ),
+    ),
+    # Only from four servers on, a candidate can have another's vote and still lose.
+    Exploration("four servers", Bounds(servers=4, entries=0, candidates={2: 0}), ("An entry is committed everywhere",)),
+    Exploration("five servers", Bounds(servers=5, terms=1, entries=0, candidates=S0_LEADS), also=(PROGRESS,)),
+    Exploration(
+        "nine servers",
+        Bounds(servers=9, terms=1, entries=0, candidates=S0_LEADS, cut=((0, 5), (0, 6), (0, 7), (0, 8))),
+        also=(PROGRESS,),
+    ),
+    Exploration("availability", Bounds(servers=4, terms=1, entries=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
+    Exploration("torn writes", Bounds(terms=1, entries=0, crashes=1, torn_steps=True)),
+    Exploration("progress", Bounds(entries=0, candidates={2: 1}), also=(PROGRESS,)),
+    Exploration(
+        "replication",
+        Bounds(
+            terms=1, entries=2, heartbeats=1, quorum_timeouts=1, batch_bytes=3, forwarding=True, candidates=S0_LEADS
+        ),
+        (
+            "A client entry is committed everywhere",
+            "Several entries arrive in one message",
+            "A forwarded write is appended",
+            "A leader sends heartbeats",
+        ),
+    ),
+    Exploration(
+        "new leader",
+        Bounds(batch=1, batch_bytes=1, candidates=S0_THEN_S1),
+        ("A conflicting suffix is truncated",),
+        also=(PROGRESS,),
+    ),
+    Exploration("Figure 8", Bounds(terms=4, entries=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),))),
+    Exploration(
+        "snapshots",
+        Bounds(terms=1, compactions=2, heartbeats=1, candidates=S0_LEADS),
+        (
+            "A snapshot is installed",
+            "A suffix survives an installed snapshot",
+            "AppendEntries reaches back behind a snapshot",
+        ),
+        also=(PROGRESS,),
+    ),
+    Exploration(
+        "learners",
+        Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True, candidates=S0_LEADS),
+        ("A leader removes itself", "A server is replaced"),
+        also=(PROGRESS, AVAILABILITY),
+    ),
+    Exploration("PreVote", Bounds(entries=0, pre_vote=True, candidates=S0_THEN_S1), also=(PROGRESS, AVAILABILITY)),
+    Exploration("PreVote with four", Bounds(servers=4, entries=0, pre_vote=True, candidates={1: 0, 2: 0})),
+    Exploration(
+        "transfer",
+        Bounds(entries=0, transfers=1, quorum_timeouts=1, pre_vote=True, candidates=S0_THEN_S1),
+        ("An election is started for the leader",),
+    ),
+    Exploration("late transfer", Bounds(servers=2, terms=3, entries=0, transfers=2)),
+    Exploration("reads", Bounds(entries=0, reads=2, candidates=S0_THEN_S1)),
+    Exploration("reads of a deposed leader", Bounds(entries=0, reads=1, quorum_timeouts=1, candidates=S0_THEN_S1)),
+    Exploration("reads in two terms", Bounds(servers=2, entries=0, reads=2, quorum_timeouts=1)),
+    Exploration("reads of a removed leader", Bounds(servers=2, entries=0, changes=1, reads=1, forwarding=True)),
+    Exploration(
+        "reads behind a snapshot", Bounds(terms=1, reads=1, compactions=1, forwarding=True, candidates=S0_LEADS)
+    ),
+    Exploration("members from a snapshot", Bounds(servers=2, entries=0, changes=1, crashes=1, compactions=1)),
+    Exploration("members", Bounds(entries=0, changes=2, candidates=S0_THEN_S1)),
+    Exploration(
+        "reads and crashes",
+        Bounds(entries=0, reads=1, crashes=1, forwarding=True, candidates=S0_THEN_S1),
+        ("A linearizable read is answered", "A follower answers a linearizable read"),
+    ),
+    Exploration(
+        "snapshots and crashes",
+        Bounds(servers=2, crashes=1, torn_steps=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
+    ),
+    Exploration("snapshots and progress", Bounds(entries=0, compactions=1, candidates=S0_THEN_S1), also=(PROGRESS,)),
+    Exploration(
+        "members and crashes",
+        Bounds(servers=2, entries=0, changes=1, spares=1, crashes=1, candidates=S0_THEN_S1),
+        ("A server joins, and its vote decides an election",),
+        also=(PROGRESS,),
+    ),
+    Exploration(
+        "learners and snapshots",
+        Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True, compactions=1, candidates=S0_LEADS),
+        also=(PROGRESS,),
+    ),
+    Exploration("three terms", Bounds(terms=3, candidates={1: 0, 2: 1, 3: 2}), also=(PROGRESS,)),
+    Exploration(
+        "a change is undone",
+        Bounds(terms=3, entries=0, changes=1, spares=1, candidates=S0_LEADS, cut=((0, 1), (1, 3), (2, 3))),
+    ),
+    Exploration("reads and snapshots", Bounds(reads=1, compactions=1, candidates=S0_THEN_S1, cut=((0, 2),))),
+    Exploration(
+        "members and PreVote",
+        Bounds(servers=2, entries=0, changes=1, spares=1, pre_vote=True, quorum_timeouts=1, candidates=S0_THEN_S1),
+        also=(AVAILABILITY,),
+    ),
+    Exploration(
+        "members and transfer",
+        Bounds(entries=0, changes=1, transfers=1, pre_vote=True, candidates=S0_THEN_S1),
+        also=(PROGRESS,),
+    ),
+    Exploration(
+        "members and reads",
+        Bounds(
+            entries=0, changes=1, spares=1, learners=True, reads=1, candidates=S0_THEN_S1, cut=((1, 3), (2, 3), (0, 2))
+        ),
+    ),
+    Exploration("members and snapshots", Bounds(entries=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
+    Exploration("snapshots and elections", Bounds(compactions=1, heartbeats=1, candidates=S0_THEN_S1)),
+)
+"""Short explorations come first, so that most bugs are reported within seconds."""
+
+
+class SuiteTask(NamedTuple):
+    """An exploration of the suite, for a worker."""
+
+    position: int
+    problem: RaftCheck
+    limits: Limits
+
+
+def run_task(task: SuiteTask) -> Result:
+    seconds = task.limits.max_seconds
+    if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
+        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
+    result = task.problem.explore((), **asdict(task.limits), workers=1)
+    return replace(result, limit="max_seconds") if seconds is not None and result.limit == "interrupted" else result
+
+
+def run_suite(
+    suite: Sequence[Exploration],
+    tasks: Tasks,
+    variant: str | None = None,
+    only: Collection[str] = (),
+    mode: Mode = "merging",
+    symmetry: bool = True,
+    limits: Limits | None = None,
+) -> Iterator[tuple[Exploration, Result | None]]:
+    """Yield each exploration as it ends, with its result; None if its worker died.
+
+    After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
+    `only` has the names of the claims to check, by default all. The limits of time and memory are for the whole suite.
+    """
+    limits = limits or Limits()
+    width = min(tasks.width, len(suite))
+    if tasks.shares_memory:
+        memory = limits.max_memory or default_memory()
+        width = max(1, min(width, memory // MIN_CELL_BYTES))
+        limits = replace(limits, max_memory=memory // width)
+    watch = Watch(replace(limits, max_states=limits.max_states or MAX_STATES), None)
+    awaited = set(range(len(suite)))
+    must_differ = variant is not None
+
+    def task_at(position: int) -> SuiteTask:
+        part = suite[position]
+        names = [name for name in part.claims if name in only or not only]
+        names += [*part.witnesses, DIFFERS] if must_differ else part.witnesses
+        problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
+        return SuiteTask(position, problem, watch.remaining_limits())
+
+    waiting = (task_at(position) for position in range(len(suite)) if position in awaited)
+    for task, found in tasks.completed(run_task, waiting, width):
+        # A task has only the time that was left.
+        result = replace(found, limit=f"max_seconds={limits.max_seconds:g}") if found and lacks_time(found) else found
+        if task.position in awaited:
+            yield suite[task.position], result
+        awaited.discard(task.position)
+        if result and (result.counterexample or lacks_time(result)):
+            awaited -= set(range(task.position, len(suite)))
+        if result and any(each.name == DIFFERS and each.status == "holds" for each in result.properties):
+            must_differ = False
+        if not awaited:
+            return

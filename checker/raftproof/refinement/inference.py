@@ -1,0 +1,330 @@
+"""Infer which actions of the specification a step consists of.
+
+The inferred actions are then evaluated. A wrong guess can cause a false rejection but never hide an error, because the
+state at the end must be the reported one, and an action must allow every sent message.
+
+A trace does not show up to where a server has applied its log, and the same members can be in force at several indexes.
+So a configuration change is applied as late as possible: when an action or the reported members need it. That excludes
+no legal step, because the change can still be applied later.
+"""
+
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from typing import Any
+
+from raftproof.refinement import steps as msg
+from raftproof.refinement.actions import ActionSequence, Append, Refused
+from raftproof.refinement.log import Log, LogEntry
+from raftproof.refinement.server import Server
+from raftproof.refinement.steps import TraceState, TraceStep
+
+PRE_VOTES = (msg.PreVote, msg.PreVoteResponse)
+ABOUT_VOTES = (msg.RequestVote, msg.RequestVoteResponse, *PRE_VOTES)
+FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
+
+
+Content = Append | int | None
+"""The content of a message besides its fields: its entries; for one about votes, the term of its sender."""
+
+
+def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: Log) -> None:
+    """Take the actions that a step consists of. `content` is that of the received message, `log` the reported log."""
+    change_term(sequence, step, log)
+    message = step.message
+    match message:
+        case msg.RequestVote():
+            receive_vote_request(sequence, step, message)
+        case msg.PreVote():
+            receive_pre_vote(sequence, step, message)
+        case msg.RequestVoteResponse(granted=True):
+            sequence.count_vote(message.sender, message.term)
+        case msg.AppendEntriesResponse(success=True):
+            sequence.count_acknowledgement(message.sender, message.term, message.index)
+    if message is not None and isinstance(content, Append) and content.term == sequence.now.current_term:
+        receive_append(sequence, step, message, content)
+    if isinstance(message, ABOUT_VOTES) and step.state.commit == message.commit > sequence.now.commit_index:
+        i, u, t = message.commit, message.commit_term, content
+        sequence.take("LearnCommitted", ("told", (i, u, t)), i=i, u=u, t=t)
+    if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
+        step_aside(sequence, step, log)
+    if step.state.role == "leader":
+        act_as_leader(sequence, step, log)
+    apply_reported(sequence, step, log)
+
+
+def change_term(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
+    state, message = step.state, step.message
+    is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
+    starts = state.vote == sequence.n and state.role in ("candidate", "leader") and not is_heard
+    while sequence.now.current_term < state.term:
+        if starts and sequence.now.current_term + 1 == state.term:
+            apply_for(ActionSequence.time_out, sequence, step, log)
+            sequence.time_out()
+        else:
+            sequence.take("UpdateTerm", t=state.term - 1 if starts else state.term)
+
+
+# Received messages
+
+
+def receive_vote_request(sequence: ActionSequence, step: TraceStep, message: msg.RequestVote) -> None:
+    """Take HandleRequestVote if the vote changes or is sent. A rejection needs no action."""
+    answers = [sent for sent in step.sends if isinstance(sent, msg.RequestVoteResponse) and sent.to == message.sender]
+    is_noted = step.state.vote == message.sender and sequence.now.voted_for != message.sender
+    if is_noted or any(answer.granted for answer in answers):
+        sequence.vote(message.sender, message.term, message.last_index, message.last_term)
+
+
+def receive_pre_vote(sequence: ActionSequence, step: TraceStep, message: msg.PreVote) -> None:
+    """Take HandleRequestPreVote if a vote is promised. A rejection needs no action."""
+    if any(isinstance(sent, msg.PreVoteResponse) and sent.granted for sent in step.sends):
+        c, t, i, u = message.sender, message.term, message.last_index, message.last_term
+        sequence.take("HandleRequestPreVote", ("pre_vote_request", (c, t, i, u)), c=c, t=t, i=i, u=u)
+
+
+def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Message, append: Append) -> None:
+    """Take the actions of a follower that receives entries: append, acknowledge or reject them."""
+    if step.state.role != "candidate":
+        sequence.follow_leader(append)
+    if sequence.now.candidate or sequence.now.leader:
+        return
+    answers = [sent for sent in step.sends if isinstance(sent, msg.AppendEntriesResponse) and sent.to == message.sender]
+    if isinstance(message, msg.InstallSnapshot):
+        append = append.without_known_entries(sequence.now.log)
+    last = append.entries.last
+    is_changed = step.log is not None or step.state.commit != sequence.now.commit_index
+    if step.state.last < append.entries.start or any(not one.success and one.term == append.term for one in answers):
+        sequence.refuse_entries(append, step.state.last)
+    elif is_changed or any(answer.success and answer.index == last for answer in answers):
+        if not is_changed and last <= sequence.now.commit_index:
+            sequence.take("AcknowledgeCommitted", append=append, i=last)
+        else:
+            sequence.handle(append)
+    for answer in answers:
+        if answer.success and answer.index > sequence.acknowledged_in(append.term):
+            sequence.take("AcknowledgeCommitted", append=append, i=answer.index)
+
+
+# Actions without a message
+
+
+def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Become a follower without a message from a leader. A removed leader first appends or commits its removal."""
+    if sequence.now.leader and log.last > sequence.now.log.last:
+        act_as_leader(sequence, step, log)
+    elif sequence.now.leader:
+        commit(sequence, step, log)
+    sequence.take("StepAside")
+
+
+def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Take the actions of a leader: become leader, append entries, commit."""
+    if not sequence.now.leader:
+        apply_for(ActionSequence.become_leader, sequence, step, log)
+        sequence.become_leader()
+    if not log.first_difference(sequence.now.log) > sequence.now.log.last:
+        reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
+        sequence.differ(Refused("Leader Append-Only", reason, "log"))
+        return
+    for index in range(sequence.now.log.last + 1, log.last + 1):
+        entry = log.entry(index)
+        if entry.change is not None:
+            settle(sequence, step, log)
+            apply_for(partial(ActionSequence.append_entry, entry=entry), sequence, step, log)
+        sequence.append_entry(entry)
+    commit(sequence, step, log)
+
+
+def commit(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Advance the commit index to the reported one."""
+    if sequence.now.commit_index < step.state.commit:
+        prepare_commit(sequence, step, log, step.state.commit)
+        sequence.commit(step.state.commit)
+
+
+def settle(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Commit entries before a change is appended, if possible: the reported commit may need the new configuration."""
+    known = sequence.now.log
+    highest = min(step.state.commit, known.last)
+    lowest = own_entry_from(sequence, known.last_change(known.last))
+    for index in (highest, lowest):
+        if sequence.now.commit_index < index <= highest:
+            prepare_commit(sequence, step, log, index)
+            if can_commit(sequence, index):
+                sequence.commit(index)
+
+
+def prepare_commit(sequence: ActionSequence, step: TraceStep, log: Log, index: int) -> None:
+    """Commit and apply the configuration changes that must be in force before an index can be committed."""
+    while 0 < (change := next_change(sequence, step, log)) <= index and not can_commit(sequence, index):
+        if change > sequence.now.commit_index:
+            lowest = own_entry_from(sequence, change)
+            if lowest >= index or not can_commit(sequence, lowest):
+                return
+            sequence.commit(lowest)
+        sequence.apply_change(change, sequence.now.log.change_at(change))
+
+
+def can_commit(sequence: ActionSequence, index: int) -> bool:
+    return sequence.allows(partial(ActionSequence.commit, index=index))
+
+
+def own_entry_from(sequence: ActionSequence, index: int) -> int:
+    """Return the first index, from this one on, in the last term of the log: a leader commits only its own entries."""
+    return max((index, *sequence.now.log.firsts[-1:]))
+
+
+# Configuration changes that count when they are applied
+
+
+def next_change(sequence: ActionSequence, step: TraceStep, log: Log) -> int:
+    """Return the index of the next change if the reported state allows that it is applied in this step, else 0."""
+    change = sequence.next_change()
+    if not 0 < change <= step.state.commit:
+        return 0
+    wanted = step.state.configuration
+    later = (members for index, members in log.changes if change <= index <= step.state.commit)
+    return change if wanted is None or any(map(wanted.has_voters_of, later)) else 0
+
+
+def apply_for(action: Callable[[ActionSequence], None], sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Apply committed changes until an action is possible."""
+    while 0 < (change := next_change(sequence, step, log)) <= sequence.now.commit_index and not sequence.allows(action):
+        sequence.apply_change(change, sequence.now.log.change_at(change))
+
+
+def apply_reported(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
+    """Apply committed changes until the reported configuration is in force."""
+    while step.state.configuration not in (None, sequence.now.configuration):
+        change = next_change(sequence, step, log)
+        if not 0 < change <= sequence.now.commit_index:
+            return
+        sequence.apply_change(change, sequence.now.log.change_at(change))
+
+
+# The state after the step
+
+
+def require_equal(sequence: ActionSequence, state: TraceState, log: Log) -> None:
+    """Raise Refused unless the actions lead to the reported state."""
+    for refusal in unexplained_values(sequence, state, log):
+        raise refusal
+
+
+def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) -> Iterator[Refused]:
+    """Yield a refusal for each reported value to which the actions do not lead."""
+    now, members = sequence.now, state.configuration
+    role = "follower" if state.role == "pre-candidate" else state.role
+    for name, known, shown in (
+        ("term", now.current_term, state.term),
+        ("vote", now.voted_for, state.vote),
+        ("role", now.role, role),
+        ("log", now.log, log) if now.log.last == state.last else ("last index", now.log.last, state.last),
+        ("commit index", now.commit_index, state.commit),
+        ("configuration", now.configuration, now.configuration if members is None else members),
+    ):
+        if known != shown:
+            yield sequence.mismatch(name, known, shown)
+
+
+def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]) -> Iterator[Refused]:
+    """Yield a refusal for votes that were not given, and for match indexes that were not acknowledged or go back.
+
+    Lower values are allowed: a server that knows less can only do less. `matched` has the last match indexes of this
+    term.
+    """
+    now = sequence.now
+    if state.votes is not None and not state.votes <= now.votes_granted:
+        reason = f"it counts a vote of {', '.join(sorted(state.votes - now.votes_granted))}"
+        yield Refused("HandleVote", reason, "votes")
+    known = {**dict(now.match_index), sequence.n: now.log.last}
+    for follower, index in (state.match or {}).items():
+        if index > known.get(follower, 0):
+            reason = f"match index {index} of {follower}, which has acknowledged {known.get(follower, 0)}"
+            yield Refused("HandleAcknowledgement", reason, "match index")
+        if index < matched.get(follower, 0):
+            reason = f"the match index of {follower} goes back from {matched[follower]} to {index}"
+            yield Refused("HandleAcknowledgement", reason, "match index goes back")
+
+
+# Sent messages
+
+
+def content_of(message: msg.Message, sender: Server) -> Content:
+    """Return the content of a message; `sender` is the state of its sender."""
+    log, n, term = sender.log, message.sender, message.term
+    match message:
+        case msg.AppendEntries():
+            entries = (LogEntry(entry.term, entry.configuration) for entry in message.entries)
+            sent = Log(message.prev_index, message.prev_index).followed_by(entries)
+            return Append(term, n, message.prev_term, sent, message.commit)
+        case msg.Heartbeat(commit=commit):
+            return Append(term, n, log.term_at(commit), log.part(commit, commit), commit)
+        case msg.InstallSnapshot(index=index):
+            return Append(term, n, 0, log.part(0, index), index)
+    return sender.current_term if isinstance(message, ABOUT_VOTES) else None
+
+
+def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
+    """Check that an action allows a sent message."""
+    leads_term = sequence.now.leader and message.term == sequence.now.current_term
+    if isinstance(message, FROM_LEADER) and not leads_term:
+        sequence = sequence.while_leading()
+    term = sequence.now.current_term
+    if not isinstance(message, (*PRE_VOTES, msg.Other)) and message.term != term:
+        guard = "term of a refusal" if is_refusal(message) else "term of a message"
+        sequence.differ(Refused("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard))
+    content = content_of(message, sequence.now)
+    match message:
+        case msg.RequestVote() | msg.RequestVoteResponse() | msg.PreVote() | msg.PreVoteResponse():
+            check_vote_message(sequence, message)
+        case msg.AppendEntries() if isinstance(content, Append):
+            sequence.send(content)
+        case msg.Heartbeat():
+            sequence.send_heartbeat(message.to, term, message.commit)
+        case msg.InstallSnapshot():
+            check_snapshot(sequence, message)
+        case msg.AppendEntriesResponse(success=True, index=index) if index > sequence.acknowledged_in(term):
+            reason = f"it acknowledges index {index}, but its log matches up to {sequence.acknowledged_in(term)}"
+            sequence.differ(Refused("HandleAppendEntries", reason, "acknowledged index"))
+
+
+def is_refusal(message: msg.Message) -> bool:
+    match message:
+        case msg.RequestVoteResponse(granted=False) | msg.AppendEntriesResponse(success=False):
+            return True
+    return False
+
+
+def check_vote_message(sequence: ActionSequence, message: Any) -> None:
+    """Check a request for a vote or pre-vote, or a response, which may be a repeated one."""
+    n, term, to = sequence.n, message.term, message.to
+    if message.commit or message.commit_term:
+        sequence.take("TellCommitted", i=message.commit)
+        told = ("told", (message.commit, message.commit_term, sequence.now.current_term))
+        sequence.require_sent("TellCommitted", told)
+    match message:
+        case msg.RequestVote():
+            sequence.take("RequestVote")
+            sequence.require_sent("RequestVote", ("request_vote", (n, term, message.last_index, message.last_term)))
+        case msg.RequestVoteResponse(granted=True) if sequence.now.voted_for != to or sequence.now.is_vote_kept:
+            sequence.require_sent("HandleRequestVote", ("vote", (n, term, to)))
+        case msg.PreVote():
+            sequence.take("RequestPreVote", t=term)
+            request = ("pre_vote_request", (n, term, message.last_index, message.last_term))
+            sequence.require_sent("RequestPreVote", request)
+        case msg.PreVoteResponse(granted=True):
+            sequence.require_sent("HandleRequestPreVote", ("pre_vote", (n, term, to)))
+
+
+def check_snapshot(sequence: ActionSequence, message: msg.InstallSnapshot) -> None:
+    log, index = sequence.now.log, message.index
+    if log.term_at(index) != message.index_term:
+        reason = f"the entry at {index} has term {log.term_at(index)}, not {message.index_term}"
+        sequence.differ(Refused("AppendEntries", reason, "term of a snapshot"))
+    known = sequence.now.configuration_at(log.last_change(index))
+    if message.configuration is not None and message.configuration != known:
+        reason = f"the configuration at {index} is {known}, not {message.configuration}"
+        sequence.differ(Refused("Apply", reason, "configuration of a snapshot"))
+    sequence.send_snapshot(message.term, index)

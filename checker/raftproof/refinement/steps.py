@@ -1,0 +1,265 @@
+"""raftproof's own trace format: one line for the cluster, then one for each step. See docs/reference/traces.md.
+
+Messages only have the fields that the specification uses; a protocol may have more.
+"""
+
+from typing import Annotated, Any, Literal
+
+import msgspec
+
+from raftspec.logic.evaluator import Members
+
+FORMAT = "raftproof/trace/1"
+
+NetworkName = Literal["any", "at-most-once", "fifo"]
+Role = Literal["follower", "pre-candidate", "candidate", "leader"]
+StepEvent = Literal["start", "timeout", "heartbeat", "propose", "receive", "other"]
+Number = Annotated[int, msgspec.Meta(ge=0)]
+ServerName = Annotated[str, msgspec.Meta(min_length=1)]
+
+
+class TracedEntry(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A log entry: its term and, if recorded, its data as text. Entries are equal if, and only if, these texts are.
+
+    `configuration` has the new members if the entry changes the membership.
+    """
+
+    term: Annotated[int, msgspec.Meta(ge=1)]
+    data: str | None = None
+    configuration: "TraceConfiguration | None" = None
+
+
+class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The members of a cluster. `outgoing` has the old voters during joint consensus (thesis, 4.3)."""
+
+    voters: frozenset[ServerName] = frozenset()
+    outgoing: frozenset[ServerName] = frozenset()
+    learners: frozenset[ServerName] = frozenset()
+
+    def is_voter(self, server: str) -> bool:
+        return server in self.voters or server in self.outgoing
+
+    def is_quorum(self, servers: frozenset[str]) -> bool:
+        """Return whether some servers are a quorum, during joint consensus of both sets of voters."""
+        return bool(self.voters) and Members(self.voters, self.outgoing).is_quorum(servers)
+
+    def has_voters_of(self, other: "TraceConfiguration") -> bool:
+        """Return whether two configurations differ at most in their learners."""
+        return (self.voters, self.outgoing) == (other.voters, other.outgoing)
+
+    def may_lead_to(self, other: "TraceConfiguration") -> bool:
+        """Return whether a configuration change is allowed: one voter more or less, or into or out of joint consensus.
+
+        A server that has joined and does not know the members yet accepts any change: the leader has checked it.
+        """
+        if not self.voters:
+            return bool(other.voters)
+        return Members(self.voters, self.outgoing).may_lead_to(Members(other.voters, other.outgoing))
+
+    def __str__(self) -> str:
+        outgoing = f" and {in_braces(self.outgoing)}" if self.outgoing else ""
+        learners = f", learners {in_braces(self.learners)}" if self.learners else ""
+        return in_braces(self.voters) + outgoing + learners
+
+
+def in_braces(servers: frozenset[str]) -> str:
+    return "{" + ", ".join(sorted(servers)) + "}"
+
+
+class MessageBase(
+    msgspec.Struct, frozen=True, kw_only=True, tag_field="type", omit_defaults=True, forbid_unknown_fields=True
+):
+    """The fields of all messages. `id` is for the recording program; the judgement ignores it."""
+
+    sender: ServerName = msgspec.field(name="from")
+    to: ServerName
+    term: Number
+    id: str | int | None = None
+
+    def __str__(self) -> str:
+        fields = {"term": self.term} | msgspec.structs.asdict(self)
+        if isinstance(self, AppendEntries):
+            fields["entries"] = [entry.term for entry in self.entries]
+        hidden = {"sender", "to", "id"} | {name for name, value in fields.items() if value in (None, "")}
+        if fields.get("commit") == fields.get("commit_term") == 0:  # most votes do not have these fields
+            hidden |= {"commit", "commit_term"}
+        if isinstance(self, AppendEntriesResponse) and not (self.success or self.index):
+            hidden.add("index")
+        shown = ", ".join(f"{name} {value}" for name, value in fields.items() if name not in hidden)
+        return f"{type(self).__name__}({shown}) from {self.sender} to {self.to}"
+
+
+class RequestVote(MessageBase, frozen=True, tag=True):
+    """A candidate requests a vote in its term; its log ends at `last_index` with an entry of `last_term`.
+
+    `commit` and `commit_term` may have the index and the term of the last entry that it knows to be committed.
+    """
+
+    last_index: Number
+    last_term: Number
+    commit: Number = 0
+    commit_term: Number = 0
+
+
+class RequestVoteResponse(MessageBase, frozen=True, tag=True):
+    """`granted`: the sender votes for the receiver in `term`. `commit` and `commit_term` as in RequestVote."""
+
+    granted: bool
+    commit: Number = 0
+    commit_term: Number = 0
+
+
+class PreVote(MessageBase, frozen=True, tag=True):
+    """A server asks whether it would get a vote in `term`, which is above its own (thesis, 9.6)."""
+
+    last_index: Number
+    last_term: Number
+    commit: Number = 0
+    commit_term: Number = 0
+
+
+class PreVoteResponse(MessageBase, frozen=True, tag=True):
+    """`granted`: the sender would vote for the receiver in `term`."""
+
+    granted: bool
+    commit: Number = 0
+    commit_term: Number = 0
+
+
+class AppendEntries(MessageBase, frozen=True, tag=True):
+    """A leader sends its commit index and the entries after `prev_index`."""
+
+    prev_index: Number
+    prev_term: Number
+    entries: tuple[TracedEntry, ...] = ()
+    commit: Number = 0
+
+
+class AppendEntriesResponse(MessageBase, frozen=True, tag=True):
+    """On success, the sender's log matches the receiver's up to `index`. A rejection has no index."""
+
+    success: bool
+    index: Number = 0
+
+
+class Heartbeat(MessageBase, frozen=True, tag=True):
+    """A heartbeat without a position in the log: entries up to `commit` are committed, and the receiver has them."""
+
+    commit: Number = 0
+
+
+class HeartbeatResponse(MessageBase, frozen=True, tag=True):
+    """The response to a Heartbeat, without an index."""
+
+
+class InstallSnapshot(MessageBase, frozen=True, tag=True):
+    """A leader sends the state after the entries up to `index`; the last of them is of `index_term`.
+
+    The response is AppendEntriesResponse. `configuration` is the one in force at `index`.
+    """
+
+    index: Number
+    index_term: Number
+    configuration: TraceConfiguration | None = None
+
+
+class TimeoutNow(MessageBase, frozen=True, tag=True):
+    """A leader asks the receiver to start an election at once (thesis, 3.10)."""
+
+
+class Other(MessageBase, frozen=True, tag=True):
+    """Any other message. Except for its term, it must have no effect that is impossible without it."""
+
+    what: str = ""
+
+
+Message = (
+    RequestVote
+    | RequestVoteResponse
+    | PreVote
+    | PreVoteResponse
+    | AppendEntries
+    | AppendEntriesResponse
+    | Heartbeat
+    | HeartbeatResponse
+    | InstallSnapshot
+    | TimeoutNow
+    | Other
+)
+
+
+class TraceHeader(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The first line. `servers` has the first configuration; all servers start with an empty log in term 0.
+
+    `network` is "any" (may lose, duplicate and reorder messages), "at-most-once" (may lose and reorder them) or "fifo"
+    (may lose them; those from one sender to one receiver arrive in order). `configuration_from` says when a server
+    begins to use a new configuration: when the entry is "applied" (etcd) or "appended" (thesis).
+    """
+
+    format: str
+    servers: tuple[ServerName, ...]
+    learners: tuple[ServerName, ...] = ()
+    network: NetworkName = "any"
+    configuration_from: Literal["applied", "appended"] = "applied"
+    source: str = ""
+
+
+class TraceState(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The state of a server after a step. `last` is the last index of its log, `vote` is null without a vote.
+
+    Optional: `match` (on leaders: up to which index each other log is known to match), `votes` (on candidates: the
+    servers that have voted for it) and `configuration` (the members that it knows).
+    """
+
+    term: Number
+    vote: ServerName | None
+    role: Role
+    commit: Number
+    last: Number
+    match: dict[ServerName, Number] | None = None
+    votes: frozenset[ServerName] | None = None
+    configuration: TraceConfiguration | None = None
+
+    def described(self) -> dict[str, Any]:
+        return {
+            "term": self.term,
+            "vote": self.vote or "none",
+            "role": self.role,
+            "commit": self.commit,
+            "last": self.last,
+        }
+
+
+class LogChange(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The log after a step: its first `keep` entries are unchanged, `entries` follow."""
+
+    keep: Number
+    entries: tuple[TracedEntry, ...] = ()
+
+
+class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A step of a server: its input, the state after it, and the sent messages.
+
+    `event` is "start" (also after a crash), "timeout" (it starts an election, for any reason), "heartbeat", "propose"
+    (a client request), "receive" (with `message`) or "other". `log` is necessary if the log has changed.
+    """
+
+    server: ServerName
+    event: StepEvent
+    state: TraceState
+    message: Message | None = None
+    log: LogChange | None = None
+    sends: tuple[Message, ...] = ()
+
+    def __str__(self) -> str:
+        return f"{self.server} {EVENTS[self.event]}" + (f" {self.message}" if self.message else "")
+
+
+EVENTS: dict[StepEvent, str] = {
+    "start": "starts",
+    "timeout": "starts an election",
+    "heartbeat": "has a heartbeat timeout",
+    "propose": "receives a client request",
+    "receive": "receives",
+    "other": "takes a step without an input",
+}

@@ -1,0 +1,135 @@
+"""Counterexample files of Raft models, which can be replayed on this or another version."""
+
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from raftimpl.core.types import Receive
+from raftproof.engine import Counterexample, Event
+from raftproof.engine.semantics import Semantics
+from raftproof.engine.shrinking import counterexample, execute, explained, first_violation
+from raftproof.files import read_file
+from raftproof.model import Deliver, ModelError
+from raftproof.model.properties import RAISED
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.labels import RaftLabels
+from raftproof.raft.mutants import mutant_named
+from raftproof.raft.process import ModelInput
+from raftproof.raft.properties import claim_named
+from raftproof.raft.rules import split_name, variant_name, variant_named
+from raftproof.raft.system import raft_system
+from raftproof.report import SCHEMA
+from raftproof.report.document import counterexample_document
+
+
+class RecordedEvent(msgspec.Struct, frozen=True):
+    """One event in a file. `text` is for the reader; the others are executed."""
+
+    pid: int
+    input: ModelInput
+    lost: bool = False
+    text: str = ""
+
+
+class Recorded(msgspec.Struct, frozen=True):
+    """A counterexample in a file, without the fields that are only for the reader."""
+
+    schema: str
+    kind: str
+    model: str
+    property: str
+    mutant: str | None
+    bounds: dict[str, Any]
+    events: tuple[RecordedEvent, ...]
+
+
+class Replayed(msgspec.Struct, frozen=True):
+    """Result of replaying a recorded counterexample.
+
+    `impossible` is the number of the first event that this implementation does not allow. `violated` is the first
+    violated property. `found` is the behaviour up to the violation, or to its end.
+    """
+
+    found: Counterexample
+    violated: str | None
+    impossible: int | None
+
+
+def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version: str) -> dict[str, Any]:
+    """Return a counterexample as plain JSON values that `load` can read back."""
+    document = counterexample_document(found, RaftLabels())
+    for shown, event in zip(document["events"], found.events, strict=True):
+        shown["input"] = msgspec.to_builtins(_recorded_input(event))
+        shown["lost"] = event.lost
+    return {
+        "schema": SCHEMA,
+        "kind": "counterexample",
+        "version": version,
+        "model": "raft",
+        "mutant": mutant,
+        "bounds": bounds.to_dict(),
+        **document,
+    }
+
+
+def _recorded_input(event: Event) -> ModelInput:
+    if isinstance(event.input, Deliver):
+        return Receive(event.input.sender, event.input.message)  # type: ignore[arg-type]
+    return event.input  # type: ignore[return-value]
+
+
+def load(path: Path) -> Recorded:
+    """Read a counterexample file. Raises ModelError, naming the file and the error."""
+    content = read_file(path).replace(b'"QuorumTimeout"', b'"CheckQuorum"')  # the name in earlier versions
+    try:
+        read = msgspec.json.decode(content, type=Recorded)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise ModelError(f"{path} is no counterexample of raftproof: {error}") from error
+    if (read.schema, read.kind, read.model) != (SCHEMA, "counterexample", "raft"):
+        raise ModelError(
+            f"{path} holds a {read.kind!r} of {read.model!r} in schema {read.schema!r}, "
+            f"not a counterexample of raft in {SCHEMA!r}"
+        )
+    return read
+
+
+def variant_of(read: Recorded, rules: str | None) -> str | None:
+    """Return the name of the variant that executes a recorded counterexample.
+
+    Own `rules` must be given again, because a file must not choose the code that runs. Raises ModelError.
+    """
+    mutant, saved_rules = split_name(read.mutant)
+    if saved_rules and not rules:
+        raise ModelError(f"this counterexample needs own rules: if you trust that code, give --rules {saved_rules}")
+    return variant_name(mutant and mutant_named(mutant).name, rules)
+
+
+def events_of(read: Recorded) -> list[Event]:
+    bounds = Bounds.from_dict(read.bounds)
+    return [_event(event, bounds) for event in read.events]
+
+
+def replay(read: Recorded, rules: str | None = None) -> Replayed:
+    """Replay a recorded counterexample on the implementation or on own rules, with its mutant if it names one."""
+    bounds, variant = Bounds.from_dict(read.bounds), variant_named(variant_of(read, rules))
+    claims = [] if read.property == RAISED else [claim_named(read.property, bounds, variant)]
+    semantics = Semantics(raft_system(bounds, variant))
+    events = events_of(read)
+    executed = execute(semantics, events)
+    if executed is None:
+        possible = next(n for n in range(len(events)) if execute(semantics, events[: n + 1]) is None)
+        found = counterexample(semantics, read.property, events[:possible])
+        return Replayed(found, None, possible + 1)
+    violation = first_violation(semantics, claims, executed)
+    length = violation[0] if violation else len(executed)
+    found = counterexample(semantics, violation[1] if violation else read.property, events[:length])
+    return Replayed(explained(found, claims), violation[1] if violation else None, None)
+
+
+def _event(read: RecordedEvent, bounds: Bounds) -> Event:
+    if not 0 <= read.pid < bounds.all_servers:
+        raise ModelError(f"an event names server {read.pid}; there are {bounds.all_servers} servers")
+    if isinstance(read.input, Receive):
+        return Event(read.pid, Deliver(read.input.sender, read.input.message), read.lost)
+    return Event(read.pid, read.input, read.lost)

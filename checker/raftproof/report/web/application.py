@@ -1,0 +1,73 @@
+"""The web application of the explorer. It keeps no behaviours: each request has the whole address.
+
+Only its own page may use it. The Host header stops DNS rebinding, and the Origin header requests of other pages.
+"""
+
+import asyncio
+from typing import Annotated
+
+import msgspec
+import uvicorn
+from starlette.applications import Starlette
+from starlette.middleware import Middleware
+from starlette.middleware.trustedhost import TrustedHostMiddleware
+from starlette.requests import Request
+from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
+from starlette.routing import Route
+
+from raftproof.budget import LimitError
+from raftproof.engine import Progress
+from raftproof.model import ModelError
+from raftproof.report.web.goals import find
+from raftproof.report.web.narrator import Narrator
+from raftproof.report.web.page import Page, html, to_json
+
+MAX_REQUEST_BYTES = 10_000
+HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-store"}
+
+
+class Question(msgspec.Struct):
+    """A request for the page of an address; with a `condition`, for a way from there."""
+
+    address: Annotated[str, msgspec.Meta(max_length=4_000)]
+    condition: Annotated[str, msgspec.Meta(max_length=500)] | None = None
+
+
+class ExplorerServer(uvicorn.Server):
+    """Answers one question at a time, because models need not be thread-safe. A new question stops a search."""
+
+    def __init__(self, page: Page, narrator: Narrator | None) -> None:
+        self._narrator, self._lock = narrator, asyncio.Lock()
+        self._questions, self._progress = 0, ""
+        routes = [
+            Route("/", lambda _: HTMLResponse(html(page), headers=HEADERS)),
+            Route("/progress", lambda _: PlainTextResponse(self._progress, headers=HEADERS)),
+            Route("/ask", self._ask, methods=["POST"]),
+        ]
+        hosts = Middleware(TrustedHostMiddleware, allowed_hosts=["127.0.0.1", "localhost"])
+        application = Starlette(routes=routes, middleware=[hosts])
+        super().__init__(uvicorn.Config(application, log_level="warning", lifespan="off", timeout_graceful_shutdown=5))
+
+    async def _ask(self, request: Request) -> Response:
+        if request.headers.get("origin") != f"http://{request.headers['host']}" or self._narrator is None:
+            return PlainTextResponse("only the explorer's own page may ask", 403)
+        if "transfer-encoding" in request.headers or int(request.headers.get("content-length", 0)) > MAX_REQUEST_BYTES:
+            return PlainTextResponse(f"expected a request of at most {MAX_REQUEST_BYTES:,} bytes", 413)
+        try:
+            question = msgspec.json.decode(await request.body(), type=Question)
+            number = self._questions = self._questions + 1
+            async with self._lock:
+                return await asyncio.to_thread(self._answer, self._narrator, question, number)
+        except (ModelError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+            return PlainTextResponse(str(error), 400)
+
+    def _answer(self, narrator: Narrator, question: Question, number: int) -> Response:
+        def on_progress(progress: Progress) -> None:
+            if self.should_exit or number != self._questions:
+                raise LimitError("stopped")
+            self._progress = progress.note or f"{progress.states:,} states, {progress.depth} steps deep"
+
+        if question.condition is None:
+            return Response(to_json(narrator.page(question.address)), media_type="application/json")
+        self._progress = ""
+        return JSONResponse(find(narrator, question.address, question.condition, on_progress)._asdict())

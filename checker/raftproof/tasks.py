@@ -1,0 +1,226 @@
+"""Calls of functions in other processes: on this machine, or on a Ray cluster. Tasks of lost workers are repeated.
+
+Functions, arguments and results are pickled, so tasks get bounds and names, not systems.
+"""
+
+import hashlib
+import os
+import pickle
+import re
+import socket
+import subprocess
+import sys
+import threading
+import traceback
+from collections import deque
+from collections.abc import Callable, Iterable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor, as_completed
+from contextlib import contextmanager, redirect_stdout, suppress
+from functools import cache
+from importlib import import_module
+from importlib.util import find_spec
+from itertools import islice
+from pathlib import Path
+from typing import Any, TypeVar
+
+from raftproof.model import ModelError
+
+T = TypeVar("T")
+R = TypeVar("R")
+
+PACKAGES = ("raftspec", "raftimpl", "raftproof")
+
+MAX_RETRIES = 3
+
+TASKS_AHEAD = 32
+"""Tasks for each worker that are submitted before their results are needed."""
+
+
+class WorkerLostError(ChildProcessError):
+    """The worker of a task died in every attempt."""
+
+
+class Tasks:
+    """Runs tasks one after another in this process. In subclasses, `width` tasks run at a time."""
+
+    width = 1
+    shares_memory = True
+    """Whether all tasks run on this machine."""
+
+    def map(self, function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
+        """Yield the results in order. There may be endless items. Raises WorkerLostError."""
+        return map(function, items)
+
+    def completed(self, function: Callable[[T], R], items: Iterable[T], width: int) -> Iterator[tuple[T, R | None]]:
+        """Run `width` tasks at a time, each in a new process; yield results as they come, None for a lost worker."""
+        return ((item, function(item)) for item in items)
+
+
+class RemoteTasks(Tasks):
+    """Tasks in other processes. They are cancelled when the iterator of their results is closed."""
+
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
+        raise NotImplementedError
+
+    def _cancel_all(self) -> None:
+        raise NotImplementedError
+
+    def map(self, function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
+        futures = (self._submit(function, item, in_new_process=False) for item in items)
+        try:
+            waiting = deque(islice(futures, TASKS_AHEAD * self.width))
+            while waiting:
+                yield result_of(waiting.popleft())
+                waiting.extend(islice(futures, 1))
+        finally:
+            self._cancel_all()
+
+    def completed(self, function: Callable[[T], R], items: Iterable[T], width: int) -> Iterator[tuple[T, R | None]]:
+        futures = ((self._submit(function, item, in_new_process=True), item) for item in items)
+        try:
+            running = dict(islice(futures, width))
+            while running:
+                future, result = next(as_completed(running)), None
+                with suppress(WorkerLostError):
+                    result = result_of(future)
+                yield running.pop(future), result
+                running.update(islice(futures, 1))
+        finally:
+            self._cancel_all()
+
+
+def result_of(future: Future[Any]) -> Any:
+    try:
+        result, error = future.result()
+    except Exception as lost:
+        raise WorkerLostError(f"a task failed on its workers: {str(lost).strip().splitlines()[-1]}") from lost
+    if error:
+        raise error
+    return result
+
+
+def call(
+    code: Callable[[], str], expected: str, function: Callable[[T], R], item: T
+) -> tuple[R | None, Exception | None]:
+    """Execute a task in a worker; return its result or its exception."""
+    try:
+        if code() != expected:
+            raise ModelError(f"the worker on {os.uname().nodename} has another version of raftproof or of the rules")
+        return function(item), None
+    except ModelError as error:
+        return None, ModelError(str(error))  # not all subclasses can be unpickled
+    except Exception as error:
+        error.add_note(f"in a worker: {traceback.format_exc()}")
+        return None, error
+
+
+@cache
+def source_digest() -> str:
+    """Return a hash of the code of raftproof."""
+    packages: list[Any] = [find_spec(name) for name in PACKAGES]
+    return digest_of(path for package in packages for path in sorted(Path(package.origin).parent.rglob("[!.]*.py")))
+
+
+def digest_of(files: Iterable[Path]) -> str:
+    return hashlib.sha256(b"\0".join(file.read_bytes() for file in files)).hexdigest()
+
+
+class LocalTasks(RemoteTasks):
+    """A process for each task. Unlike those of multiprocessing, it ends with this process, even after kill -9."""
+
+    def __init__(self, width: int) -> None:
+        self.width, self._threads = width, ThreadPoolExecutor(width)
+        self._lifeline = os.pipe()
+
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
+        return self._threads.submit(self._run, pickle.dumps((source_digest, source_digest(), function, item)))
+
+    def _run(self, task: bytes) -> Any:
+        lifeline = self._lifeline[0]
+        command = [sys.executable, "-P", "-c", f"from {__name__} import work; work({lifeline})"]
+        environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+        for _ in range(1 + MAX_RETRIES):
+            done = subprocess.run(
+                command, input=task, stdout=subprocess.PIPE, env=environment, pass_fds=[lifeline], process_group=0
+            )
+            if not done.returncode:
+                return pickle.loads(done.stdout)
+        raise WorkerLostError(f"the process ended with status {done.returncode}")
+
+    def _cancel_all(self) -> None:
+        os.close(self._lifeline[1])
+        self._threads.shutdown(cancel_futures=True)
+        os.close(self._lifeline[0])
+        self._threads, self._lifeline = ThreadPoolExecutor(self.width), os.pipe()
+
+
+def work(lifeline: int) -> None:
+    """Execute the task on stdin, and write its result to stdout. Stop when the pipe `lifeline` is closed."""
+    threading.Thread(target=lambda: os.read(lifeline, 1) or os._exit(0), daemon=True).start()
+    with open(os.dup(1), "wb") as results:
+        os.dup2(2, 1)  # a model may print
+        pickle.dump(call(*pickle.load(sys.stdin.buffer)), results)
+    os._exit(0)  # freeing gigabytes of small objects would take long
+
+
+class RayTasks(RemoteTasks):
+    """Tasks of a Ray cluster, one for each of its CPUs."""
+
+    def __init__(self, ray: Any, code: Callable[[], str], shares_memory: bool) -> None:
+        self._ray, self._code, self.shares_memory = ray, (code, code()), shares_memory
+        self.width = max(1, int(ray.cluster_resources().get("CPU", 1)))
+        self._calls = [ray.remote(max_retries=MAX_RETRIES, max_calls=calls)(call) for calls in (0, 1)]
+        self._running: set[Any] = set()
+
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
+        self._running.add(task := self._calls[in_new_process].remote(*self._code, function, item))
+        future: Future[Any] = task.future()
+        future.add_done_callback(lambda _: self._running.discard(task))
+        return future
+
+    def _cancel_all(self) -> None:
+        for task in list(self._running) if self._ray.is_initialized() else ():
+            self._ray.cancel(task, force=True)
+
+
+@contextmanager
+def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> Iterator[Tasks]:
+    """Connect to Ray: an address, "auto", or "local[:WORKERS]" for a new cluster. None is this process.
+
+    `code` must return the same hash on all workers. Raises ModelError if Ray is not installed, or does not answer.
+    """
+    if address is None:
+        yield Tasks()
+        return
+    options: dict[str, Any] = {"address": address}
+    if local := re.fullmatch(r"local(?::([1-9]\d{0,2}))?", address):
+        options = {"address": "local", "num_cpus": local[1] and int(local[1]), "include_dashboard": False}
+    elif address != "auto":
+        require_reachable(address)
+    if not find_spec("ray"):
+        raise ModelError("--ray needs the extra distributed: pip install '.[distributed]' in the folder of raftproof")
+    os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
+    ray = import_module("ray")
+    try:
+        with redirect_stdout(sys.stderr):  # Ray reports lost workers there
+            try:
+                ray.init(**options, logging_level="ERROR")
+            except (OSError, ValueError, RuntimeError, ImportError) as error:
+                raise ModelError(f"cannot use --ray {address}: {error}") from error
+            yield RayTasks(ray, code, shares_memory=bool(local))
+    finally:
+        ray.shutdown()
+
+
+def require_reachable(address: str) -> None:
+    """Raise ModelError at once: Ray would try for many minutes."""
+    found = re.fullmatch(r"(?:ray://)?([\w.-]+):(\d{1,5})", address)
+    if not found or found[1] == "local":
+        raise ModelError(f"invalid --ray {address!r}: expected HOST:PORT, auto, local or local:WORKERS")
+    try:
+        with socket.create_connection((found[1], int(found[2])), timeout=10) as connection:
+            connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+            if not os.environ.get("RAY_USE_TLS") and connection.recv(1) != b"\0":  # a short frame of HTTP/2
+                raise ConnectionError("expected the port of the head, usually 6379")
+    except (OSError, UnicodeError) as error:
+        raise ModelError(f"cannot connect to --ray {address}: {error}") from error

@@ -1,0 +1,262 @@
+"""Broken servers that `raftproof torture` must catch: a wrong rule in the core, or a wrong order around it."""
+
+from collections.abc import Mapping
+from contextlib import nullcontext
+from typing import Any, NamedTuple
+from unittest.mock import patch
+
+from msgspec.structs import replace
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
+from raftimpl.server.backend import NodeBackend
+from raftimpl.server.node.node import Node
+from raftimpl.server.process import Build
+from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.transport.protocol import Handshake, PeerError
+from raftimpl.server.transport.tcp import TcpTransport
+from raftimpl.store.contents import Steps
+from raftimpl.store.machine import Machine, decode_batch, encode_batch, from_snapshot
+from raftimpl.store.requests import LeaseExpire, Member
+from raftproof.model import ModelError
+from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
+from raftproof.raft.rules import split_name, variant_named
+
+
+class Mutant(NamedTuple):
+    """A broken server: the name, and the class that replaces a correct one. Its docstring is the description."""
+
+    name: str
+    broken: type[Any]
+
+    @property
+    def description(self) -> str:
+        return (self.broken.__doc__ or "").splitlines()[0]
+
+    @property
+    def build(self) -> Build:
+        """The classes of the server. With a wrong rule in the core, the server does not check itself."""
+        if issubclass(self.broken, Raft):
+            return Build(raft=self.broken, node=Unwatched)
+        return Build._make(self.broken if issubclass(self.broken, correct) else correct for correct in Build())
+
+
+class ReordersOutputs(Node):
+    """Some outputs are executed before earlier outputs are durable."""
+
+    early: tuple[type[Output], ...] = ()
+
+    def _step(self, input: Input, clock: int = 0) -> None:
+        super()._step(input, clock)
+        outputs, self._outputs = self._outputs, []
+        later = [output for output in outputs if not isinstance(output, self.early)]
+        self._outputs = [output for output in outputs if isinstance(output, self.early)]
+        self._execute_outputs()
+        self._outputs = later
+
+
+class SendsBeforeSync(ReordersOutputs):
+    """Messages are sent before the state that they promise is fsynced."""
+
+    early = (Send,)
+
+
+class AppliesBeforeSync(ReordersOutputs):
+    """Entries are applied, and clients answered, before the log is fsynced."""
+
+    early = (Restore, Apply)
+
+
+class AnswersReadsBeforeApply(ReordersOutputs):
+    """Reads are answered before the entries that they wait for are applied."""
+
+    early = (ReadReady,)
+
+
+class SkipsSyncs(Folder):
+    """Every other write to the log is not fsynced. Only a power failure shows that, so it needs --simulated."""
+
+    _skips = False
+
+    async def sync(self) -> None:
+        self._skips = not self._skips
+        with patch.object(self._log._segment, "sync_data", lambda: None) if self._skips else nullcontext():
+            await super().sync()
+
+
+class ForgetsVote(Node):
+    """A server forgets its vote when it restarts."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.state = replace(self.state, voted_for=None)
+
+
+class ConfirmsReadsAtOnce(Node):
+    """Linearizable reads are answered from the server's own state, without asking a quorum."""
+
+    async def confirm_read(self) -> None:
+        """Return without asking a quorum."""
+
+
+class RepeatsUnderNewNumber(Node):
+    """A batch that may have been lost is proposed again under a new number."""
+
+    def _propose_again(self) -> None:
+        writes = self._writes
+        if writes.command is not None:
+            writes._sequence += 1
+            batch = decode_batch(writes.command)
+            writes.command = encode_batch(
+                type(batch)(batch.origin, batch.incarnation, writes._sequence, batch.requests)
+            )
+        super()._propose_again()
+
+
+class AcknowledgesProposals(Node):
+    """A leader acknowledges writes as soon as it has proposed them."""
+
+    def _propose(self, command: bytes) -> None:
+        super()._propose(command)
+        if self.state.role is Role.LEADER:
+            guess = from_snapshot(self.machine.to_snapshot())
+            applied = guess.apply(guess.applied_index + 1, command)
+            if applied is not None:
+                self._writes.on_applied(applied)
+
+
+class KeepsStoreAtSnapshot(Node):
+    """A server that receives a snapshot keeps its old store."""
+
+    def _restore(self, snapshot: Snapshot, machine: Machine) -> Steps[None]:
+        machine.store = self.machine.store
+        yield from super()._restore(snapshot, machine)
+
+
+class ForgetsSessionsAtSnapshot(Node):
+    """A server that receives a snapshot forgets which batches are already applied."""
+
+    def _restore(self, snapshot: Snapshot, machine: Machine) -> Steps[None]:
+        yield from super()._restore(snapshot, machine)
+        machine.sessions.clear()
+
+
+class KeepsIncarnation(Folder):
+    """Every start of a server has the incarnation number 1."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.incarnation = 1
+
+
+class NeverEndsLeases(Node):
+    """The leader never expires leases."""
+
+    async def _expire(self, request: LeaseExpire) -> None:
+        pass
+
+
+class NotifiesNoWatches(Node):
+    """Watches are not notified of applied entries."""
+
+    def _notify(self) -> None:
+        pass
+
+
+# Faults in membership and recovery that this server once had
+
+
+class ForgetsCommitIndex(Folder):
+    """A restarted server serves its last snapshot until there is a leader."""
+
+    def __init__(self, *arguments: Any) -> None:
+        super().__init__(*arguments)
+        self.commit_index = 0
+
+
+class ListsRequestedRoles(NodeBackend):
+    """A new member is listed as a voter at once, but only promoted if it is less than a heartbeat behind."""
+
+    def members(self) -> tuple[Member, ...]:
+        return tuple(self._node.roster.members.values())
+
+    async def promote_member(self, member: int) -> None:
+        read_s = await self._node.measure_read()
+        if read_s is not None and read_s < self._node.timing.heartbeat_interval:
+            await super().promote_member(member)
+
+
+class RefusesUnknownMembers(TcpTransport):
+    """A server that has missed the addition of a member refuses its connections."""
+
+    def _expected_sender(self, handshake: Handshake) -> Member:
+        if handshake.sender not in self.roster.contacts():
+            raise PeerError(f"server {handshake.sender} is unknown")
+        return super()._expected_sender(handshake)
+
+
+class ObeysUncommittedRemoval(TcpTransport):
+    """A server refuses a member as soon as its log has the removal, committed or not."""
+
+    def _expected_sender(self, handshake: Handshake) -> Member:
+        removed = self.node.raft.configuration(self.node.state).removed
+        if handshake.sender in removed:
+            raise PeerError(f"server {handshake.sender} was removed")
+        return super()._expected_sender(handshake)
+
+
+class AdmitsEmptyFolders(TcpTransport):
+    """A server does not tell a founder with an empty data folder that it has run before."""
+
+    def _seen_servers(self) -> frozenset[int]:
+        return frozenset()
+
+
+class AppendsStaleChanges(Node):
+    """The leader appends a change of members even if another one came first."""
+
+    def _is_stale_change(self, input: Input) -> bool:
+        return False
+
+
+class Unwatched(Node):
+    """A server without its built-in checks, so that the checks of torture must find the bug."""
+
+    require = staticmethod(lambda before, step: None)
+
+
+DRIVER_MUTANTS: Mapping[str, type[Any]] = {
+    "sends-before-sync": SendsBeforeSync,
+    "applies-before-sync": AppliesBeforeSync,
+    "answers-reads-before-apply": AnswersReadsBeforeApply,
+    "forgets-vote": ForgetsVote,
+    "confirms-reads-at-once": ConfirmsReadsAtOnce,
+    "repeats-under-new-number": RepeatsUnderNewNumber,
+    "acknowledges-proposals": AcknowledgesProposals,
+    "keeps-store-at-snapshot": KeepsStoreAtSnapshot,
+    "forgets-sessions-at-snapshot": ForgetsSessionsAtSnapshot,
+    "never-ends-leases": NeverEndsLeases,
+    "tells-no-watches": NotifiesNoWatches,
+    "skips-syncs": SkipsSyncs,
+    "keeps-incarnation": KeepsIncarnation,
+    "forgets-commit-index": ForgetsCommitIndex,
+    "lists-requested-roles": ListsRequestedRoles,
+    "refuses-unknown-members": RefusesUnknownMembers,
+    "obeys-uncommitted-removal": ObeysUncommittedRemoval,
+    "admits-empty-folders": AdmitsEmptyFolders,
+    "appends-stale-changes": AppendsStaleChanges,
+}
+"""Mutants of the code around the core."""
+
+MUTANTS = {name: Mutant(name, broken) for name, broken in DRIVER_MUTANTS.items()} | {
+    name: Mutant(name, mutant.variant) for name, mutant in CORE_MUTANTS.items()
+}
+
+
+def mutant_named(name: str) -> Mutant:
+    """Return the mutant or the own rules with that name. Raises ModelError for an unknown name."""
+    if split_name(name)[1]:
+        return Mutant(name, variant_named(name))
+    if name not in MUTANTS:
+        raise ModelError(f"there is no mutant {name!r}; expected one of {', '.join(MUTANTS)}")
+    return MUTANTS[name]

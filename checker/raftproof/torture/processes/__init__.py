@@ -1,0 +1,1 @@
+"""Real server processes on this machine, with proxies between them."""

@@ -1,0 +1,268 @@
+"""A simulated cluster: its machines, a supervisor that restarts their servers, and the checks during a run."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Collection, Sequence
+from functools import partial
+from random import Random
+from typing import Any
+
+from raftimpl.core.types import Configuration, Role
+from raftimpl.server.backend import NodeBackend
+from raftimpl.server.config.options import ConfigurationError, ServerOptions
+from raftimpl.server.interfaces import DiskError, RemovedError
+from raftimpl.server.logs import logger
+from raftimpl.server.node.node import Node
+from raftimpl.server.node.recorder import Recorder
+from raftimpl.server.process import Build, Server
+from raftimpl.store.machine import Machine
+from raftimpl.store.requests import Range, Write
+from raftproof.torture.checks import Finding, remaining
+from raftproof.torture.nemesis import Fault, Kinds
+from raftproof.torture.simulated.disasters import Backup, Disasters, Moment, moment_of
+from raftproof.torture.simulated.disk import MAX_SYNC_S
+from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
+from raftproof.torture.simulated.server import NAMES, VirtualServer, founder_options
+from raftproof.torture.simulated.watches import WatchClient
+from raftproof.torture.workload import HistoryRecorder
+
+RESTART_DELAY_S = 1.0
+"""Seconds until a server restarts after an error."""
+
+DISTANCES_S = (0.0002, 0.0002, 0.01, 0.04)
+"""One-way delays between servers, one for each run. With the last, a round trip is longer than a heartbeat interval."""
+
+OPERATORS_TIMEOUT_S = 60.0
+"""Time without faults in which all operators must finish."""
+
+DISAGREEMENTS_JUDGED = 5
+
+
+class VirtualCluster:
+    """The servers of a run. Clients and faults name them by their position in `active`, which operators change.
+
+    `kinds` are the faults, each a coroutine function.
+    """
+
+    max_pause_s, request_timeout_s = 0.2, 2.0
+    recovery_timeout_s = 10.0
+    """Virtual time within which leases of two seconds must expire, also after a change of leader."""
+
+    names = NAMES
+
+    def __init__(self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: Kinds) -> None:
+        self.founders = servers
+        self.history = history
+        self.random = Random(f"{seed}/cluster")
+        self.network = VirtualNetwork(Random(f"{seed}/network"), self.random.choice(DISTANCES_S))
+        self.options = {name: self.random.random() < 0.5 for name in ("pre_vote", "strict_reconfig_check")}
+        self.findings: list[Finding] = []
+        self.counts: Counter[str] = Counter()
+        self.backups: list[Backup] = []
+        self.active: list[VirtualServer] = []
+        self.switched_off: set[VirtualServer] = set()
+        self.may_be_removed: set[int] = set()
+        """The numbers of the members whose removal was requested, and not refused."""
+        self.moving = asyncio.Lock()
+        self._seed = seed
+        self._kinds = kinds
+        self.appended_change = asyncio.Event()
+        transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": self.appended_change})
+        self._build = build._replace(transport=transport, listener=VirtualListener)
+        self._all: list[VirtualServer] = []
+        self._started: list[Server] = []
+        self._lost_power: set[VirtualServer] = set()
+        self._watches: dict[VirtualServer, WatchClient] = {}
+        self._faults: dict[asyncio.Task[None], Fault] = {}
+        self._disagreements: dict[frozenset[Configuration], Moment] = {}
+        self._moments: list[Moment] = []
+
+    # Start and stop
+
+    async def begin(self) -> None:
+        for options in founder_options(self.founders, **self.options):
+            self.start(self.install(options))
+
+    def install(self, options: ServerOptions) -> VirtualServer:
+        """Add a machine with an empty disk."""
+        server = VirtualServer(options, self._build, self.network, self._seed)
+        server.recorder = Recorder(server.trace, NAMES)
+        server.on_start = partial(self._on_start, server)
+        server.on_error = partial(self._on_error, server)
+        self._all.append(server)
+        self.active.append(server)
+        return server
+
+    def start(self, server: VirtualServer) -> None:
+        if server not in self.switched_off:
+            server.start()
+
+    def crash(self, server: VirtualServer, loses_power: bool = True) -> None:
+        if server.process:
+            self.counts["crashes"] += 1
+            if loses_power:
+                self._lost_power.add(server)
+                server.lose_power()
+            server.kill()
+
+    def retire(self, server: VirtualServer) -> None:
+        """Switch off the machine of a removed member."""
+        server.kill()
+        self.switched_off.add(server)
+        if server in self.active and len(self.active) > 1:
+            self.active.remove(server)
+
+    def _on_start(self, server: VirtualServer, started: Server) -> None:
+        before = server.latest.backend.store.revision if server.latest else 0
+        now = started.backend.store.revision
+        if now < before and server not in self._lost_power:
+            self.findings.append(Finding("restarts", f"{server.name} had revision {before}, and restarts with {now}"))
+        self._lost_power.discard(server)
+        self._started.append(started)
+        self._watches[server] = WatchClient(started.backend)
+        asyncio.create_task(self._watches[server].receive())  # noqa: RUF006  (its process keeps it)
+
+    def _on_error(self, server: VirtualServer, error: BaseException) -> None:
+        logger.error(str(error), server=server.name)
+        is_full = isinstance(error, DiskError) and "free some space" in str(error)
+        if isinstance(error, RemovedError) and server.latest and server.latest.node.state.id in self.committed.removed:
+            self.retire(server)
+        elif is_full or (isinstance(error, ConfigurationError) and server.latest is None):
+            self.counts["stopped by the disk" if is_full else "refused first starts"] += 1
+            server.host.true_loop.call_later(RESTART_DELAY_S, self.start, server)
+        else:
+            self.switched_off.add(server)
+            self.findings.append(Finding("servers", f"server {server.name} stopped: {error!r}"))
+
+    async def end(self) -> list[Machine]:
+        """Stop all servers, and judge the disasters. Return the state machines of the servers that were up."""
+        for server in self._nodes():
+            self.findings += await remaining(
+                partial(self._watches[server].findings, server.name), self.recovery_timeout_s
+            )
+        await remaining(self.different_indexes, self.recovery_timeout_s)  # a new server may have been promoted just now
+        machines = [node.machine for node in self._nodes().values()]
+        if len({b"".join(machine.to_snapshot()) for machine in machines}) > 1:
+            self.findings.append(Finding("stores", "the snapshots of the state machines differ at the end"))
+        if unwanted := self.committed.removed - self.may_be_removed:
+            self.findings.append(Finding("members", f"servers {sorted(unwanted)} were removed by refused requests"))
+        last = self._moment()
+        self.switched_off.update(self._all)
+        for server in self._all:
+            server.kill()
+        disasters = Disasters(self._seed, self._build, self.counts)
+        greatest = sorted(self._disagreements, key=disputed_servers)[-DISAGREEMENTS_JUDGED:]
+        moments = [*map(self._disagreements.__getitem__, greatest), *self._moments, last]
+        self.findings += await disasters.findings(moments, self.backups)
+        return machines
+
+    # State of the servers
+
+    @property
+    def servers(self) -> int:
+        return len(self.active)
+
+    def _nodes(self) -> dict[VirtualServer, Node]:
+        return {server: server.latest.node for server in self.active if server.latest and server.is_serving}
+
+    @property
+    def leader(self) -> VirtualServer | None:
+        """The leader of the latest term."""
+        terms = {
+            server: node.state.current_term for server, node in self._nodes().items() if node.state.role is Role.LEADER
+        }
+        return max(terms, key=terms.__getitem__, default=None)
+
+    @property
+    def committed(self) -> Configuration:
+        """The latest configuration that the core of any server has applied, regardless of the lists for clients."""
+        node = self._best_informed().node
+        return node.state.log.configuration_at(node.machine.applied_index) or node.raft.first_configuration
+
+    def _best_informed(self) -> Server:
+        return max(self._started, key=lambda server: server.node.machine.applied_index)
+
+    def _moment(self) -> Moment:
+        return moment_of(self._best_informed(), self._all, self.history.successful, self.random)
+
+    async def leases(self) -> list[int]:
+        return sorted({lease for node in self._nodes().values() for lease in node.machine.store.leases()})
+
+    async def different_indexes(self) -> dict[str, int]:
+        """Return the applied index of each server that is up; nothing if all servers have the same."""
+        indexes = {server.name: node.machine.applied_index for server, node in self._nodes().items()}
+        return {} if len(indexes) == self.servers and len(set(indexes.values())) == 1 else indexes
+
+    async def _waiting_learners(self) -> list[int]:
+        members = self._best_informed().node.roster.members.values()
+        return [each.number for each in members if not each.is_learner and each.number in self.committed.learners]
+
+    def traces(self) -> list[bytes]:
+        return [server.trace.getvalue() for server in self._all]
+
+    def name_of(self, server: int) -> str:
+        return self.active[server % self.servers].name
+
+    async def send_request(self, server: int, request: Write | Range) -> Any:
+        """Send a request to a server; return the response. Raises RefusedError or UnknownOutcomeError."""
+
+        async def respond(backend: NodeBackend) -> Any:
+            if not isinstance(request, Range):
+                return await backend.write(request)
+            if not request.serializable:
+                await backend.confirm_read()
+            return backend.store.read(request)
+
+        return await self.active[server % self.servers].call(respond)
+
+    # Faults
+
+    async def inject_faults(self, faults: Sequence[Fault]) -> None:
+        """Start faults at their times."""
+        for fault in faults:
+            await asyncio.sleep(max(0.0, fault.at - asyncio.get_running_loop().time()))
+            self._faults[asyncio.create_task(self._inject(fault))] = fault
+
+    async def _inject(self, fault: Fault) -> None:
+        fault = fault.aimed(self.active.index(self.leader) if self.leader else None, self.servers)
+        logger.warning(f"fault: {fault.kind}", victim=self.name_of(fault.victim), other=self.name_of(fault.other))
+        _, inject = self._kinds[fault.kind]
+        await inject(self, fault)
+        self.note_disagreement()
+
+    def note_disagreement(self) -> None:
+        """Copy the disks if the servers disagree about the members: a majority then has the hardest task."""
+        nodes = [server.latest.node for server in self.active if server.latest]
+        configurations = frozenset(node.raft.configuration(node.state) for node in nodes)
+        if len(configurations) > 1:
+            self._disagreements[configurations] = self._moment()
+
+    async def heal(self) -> None:
+        """End all faults, and let the operators finish."""
+        logger.warning("the faults end")
+        self._moments.append(self._moment())
+        self.network.heal()
+        for server in self.active:
+            server.disk.max_sync_s = MAX_SYNC_S
+            server.disk.is_full = False
+            server.disk.before_next_sync = None
+            self.start(server)
+        if self._faults:
+            await asyncio.wait(self._faults, timeout=OPERATORS_TIMEOUT_S)
+        for task, fault in self._faults.items():
+            if task.cancel():
+                self.findings.append(Finding("liveness", f"an operator does not succeed: {fault}"))
+            else:
+                task.result()
+        await asyncio.sleep(self.request_timeout_s)  # abandoned requests may still take effect
+        if learners := await remaining(self._waiting_learners, self.recovery_timeout_s):
+            self.findings.append(Finding("members", f"servers {learners} were added as voters, but remain learners"))
+        for server in list(self.active):
+            if server.latest and server.latest.node.state.id in self.committed.removed:
+                self.retire(server)  # it cannot know that if all servers that it knows are gone
+
+
+def disputed_servers(configurations: Collection[Configuration]) -> int:
+    """Return how many servers vote in some of these configurations, but not in all."""
+    voters = [configuration.voters for configuration in configurations]
+    return len(frozenset.union(*voters) - frozenset.intersection(*voters))

@@ -1,0 +1,218 @@
+"""Judgements that destroy a cluster, so they run on copies of its disks: what if only some servers were left?"""
+
+import asyncio
+import io
+from collections import Counter
+from collections.abc import AsyncIterator, Iterable, Sequence
+from contextlib import asynccontextmanager, suppress
+from itertools import combinations
+from random import Random
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.services.maintenance import Maintenance
+from raftimpl.server.backend import NodeBackend
+from raftimpl.server.config.options import ServerOptions
+from raftimpl.server.logs import logger
+from raftimpl.server.process import Build, Server
+from raftimpl.server.storage.backups import read_backup, restore
+from raftimpl.store.requests import Put
+from raftimpl.store.store import Store
+from raftproof.torture.checks import POLL_INTERVAL_S, Finding, missing_writes
+from raftproof.torture.simulated.file_system import Inode, PowerSystem
+from raftproof.torture.simulated.network import VirtualNetwork
+from raftproof.torture.simulated.server import VirtualServer, founder_options, moved
+from raftproof.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
+from raftspec.quorum import majority
+
+WRITE_TIMEOUT_S = 15.0
+
+
+class Image(NamedTuple):
+    """The options of a server, and its disk after a power failure."""
+
+    options: ServerOptions
+    disk: Inode
+
+
+class Moment(NamedTuple):
+    """A cluster at a time: the voters that `member list` has shown after the entry at `applied_index`, by number.
+
+    A voter without a machine has no image.
+    """
+
+    time: float
+    applied_index: int
+    voters: dict[int, Image | None]
+    acknowledged: Sequence[CompletedOperation]
+
+
+class Backup(NamedTuple):
+    """The file of `etcdctl snapshot save`, and the operations that were acknowledged before that command."""
+
+    content: bytes
+    acknowledged: Sequence[CompletedOperation]
+
+
+def moment_of(
+    informed: Server, servers: Iterable[VirtualServer], acknowledged: Sequence[CompletedOperation], random: Random
+) -> Moment:
+    """Return the present moment, with the list of members of the server `informed`."""
+    by_name = {server.name: server for server in servers}
+    voters: dict[int, Image | None] = {}
+    for member in informed.backend.members():
+        if not member.is_learner:
+            voters[member.number] = None
+            if server := by_name.get(member.name):
+                options = moved(server.options, member.peer_urls[0])
+                voters[member.number] = Image(options, server.disk.root.after_power_loss(random))
+    return Moment(asyncio.get_running_loop().time(), informed.node.machine.applied_index, voters, list(acknowledged))
+
+
+async def save_snapshot(backend: NodeBackend) -> bytes:
+    return b"".join([response.blob async for response in Maintenance(backend).snapshot(rpc.SnapshotRequest())])
+
+
+class Disasters:
+    """Starts servers from images, on a network without faults. Each judgement returns a problem, or ""."""
+
+    def __init__(self, seed: str, build: Build, counts: Counter[str]) -> None:
+        self._random = Random(f"{seed}/disasters")
+        self._build = build
+        self._counts = counts
+
+    async def findings(self, moments: Sequence[Moment], backups: Sequence[Backup]) -> list[Finding]:
+        """Judge some moments, the last one after the recovery of the cluster, and the backups of a run."""
+        problems = {
+            "majorities": await self._any_majority(moments),
+            "lost majority": await self._survivor(moments[-1]),
+            "empty folders": await self._wiped_majority(moments[-1]),
+            "backups": await self._restore(backups),
+        }
+        return [Finding(judge, problem) for judge, problem in problems.items() if problem]
+
+    @asynccontextmanager
+    async def _running(self, title: str, images: Iterable[Image | None]) -> AsyncIterator[list[VirtualServer]]:
+        logger.warning(f"disaster: {title}")
+        network = VirtualNetwork(self._random)
+        servers = []
+        for image in filter(None, images):
+            server = VirtualServer(image.options, self._build, network, str(self._random.random()))
+            server.disk.root = image.disk.after_power_loss(self._random)  # a copy
+            server.start()
+            servers.append(server)
+        await asyncio.sleep(POLL_INTERVAL_S)
+        try:
+            yield servers
+        finally:
+            for server in servers:
+                server.kill()
+            await asyncio.sleep(1)  # for their tasks to unwind
+
+    async def _any_majority(self, moments: Sequence[Moment]) -> str:
+        """Any majority of the listed voters, left alone, can write, and has every acknowledged write."""
+        for moment in moments:
+            for numbers in combinations(sorted(moment.voters), majority(len(moment.voters))):
+                title = f"servers {list(numbers)} of the voters {sorted(moment.voters)}, alone at {moment.time:.2f} s"
+                async with self._running(title, map(moment.voters.get, numbers)) as servers:
+                    if lacks_next_majority(servers, moment.applied_index):
+                        self._counts["majorities ended by a pending change"] += 1
+                        continue
+                    self._counts["majorities left alone"] += 1
+                    if problem := await writes_and_has(servers, moment.acknowledged):
+                        return f"{title}: {problem}"
+        return ""
+
+    async def _survivor(self, moment: Moment) -> str:
+        """A voter that had all writes gives no stale backup, and has them all after --force-new-cluster."""
+        image = self._random.choice(list(moment.voters.values()))
+        if image is None:
+            return ""
+        title = f"only {image.options.name} survives"
+        async with self._running(title, [image]) as [server]:
+            with suppress(RefusedError, UnknownOutcomeError):
+                if problem := lost_in_backup(Backup(await server.call(save_snapshot), moment.acknowledged)):
+                    return f"{title}, and its backup is stale: {problem}"
+            server.kill()
+            server.options = replace(server.options, force_new_cluster=True)
+            server.start()
+            problem = await writes_and_has([server], moment.acknowledged)
+            return problem and f"{title}, with --force-new-cluster: {problem}"
+
+    async def _wiped_majority(self, moment: Moment) -> str:
+        """Servers that have lost their disks do not start if a voter in their --initial-cluster runs."""
+        survivor, *others = self._random.sample(list(moment.voters.values()), len(moment.voters))
+        if survivor is None:
+            return ""
+        known_as = f"{survivor.options.name}={survivor.options.listen_peer_urls}"
+        wiped = [
+            Image(image.options, Inode(is_folder=True))
+            for image in others
+            if image and known_as in image.options.initial_cluster.split(",")
+        ]
+        self._counts["wiped servers"] += len(wiped)
+        title = f"only {survivor.options.name} keeps its disk"
+        async with self._running(title, [survivor, *wiped]) as servers:
+            await asyncio.sleep(1)
+            started = [server.name for server in servers[1:] if server.latest]
+            return f"{title}, and {', '.join(started)} start with empty folders" if started else ""
+
+    async def _restore(self, backups: Sequence[Backup]) -> str:
+        """Each backup has the writes before it, and so has a cluster that is restored from the last one."""
+        for backup in backups:
+            if problem := lost_in_backup(backup):
+                return f"a backup is stale: {problem}"
+        if not backups:
+            return ""
+        images = []
+        for options in founder_options(self._random.randint(1, 3)):
+            system = PowerSystem()
+            restore(io.BytesIO(backups[-1].content), options, system=system)
+            images.append(Image(options, system.root))
+        self._counts["restored clusters"] += 1
+        async with self._running("a restore", images) as servers:
+            problem = await writes_and_has(servers, backups[-1].acknowledged)
+            return problem and f"after a restore: {problem}"
+
+
+def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> bool:
+    """Return whether the best log has a change after the list of members, in which these servers are no majority.
+
+    No Raft can write then: that change may already be committed, so the next leader must complete it.
+    """
+    nodes = [server.latest.node for server in servers if server.latest]
+    if not nodes:
+        return False
+    log = max((node.disk.durable.log for node in nodes), key=lambda log: (log.last_term, log.last_index))
+    latest = log.configuration_at(log.last_index)
+    if latest is None or max(log.changes, default=0) <= listed_index:
+        return False
+    return len(latest.voters & {node.state.id for node in nodes}) < majority(len(latest.voters))
+
+
+async def writes_and_has(servers: Sequence[VirtualServer], acknowledged: Sequence[CompletedOperation]) -> str:
+    """Write through any of these servers, then look for the acknowledged writes there. Return the problem, or ""."""
+
+    async def write(backend: NodeBackend) -> Store:
+        await backend.write(Put(b"after the disaster"))
+        return backend.store
+
+    loop = asyncio.get_running_loop()
+    deadline = loop.time() + WRITE_TIMEOUT_S
+    while loop.time() < deadline:
+        for server in servers:
+            with suppress(RefusedError, UnknownOutcomeError):
+                return first_lost(acknowledged, await server.call(write))
+        await asyncio.sleep(POLL_INTERVAL_S)
+    errors = "".join(f"; {server.name} stopped: {server.error!r}" for server in servers if server.error)
+    return f"no write succeeds in {WRITE_TIMEOUT_S:g} s{errors}"
+
+
+def lost_in_backup(backup: Backup) -> str:
+    return first_lost(backup.acknowledged, read_backup(io.BytesIO(backup.content)))
+
+
+def first_lost(acknowledged: Sequence[CompletedOperation], store: Store) -> str:
+    return next((finding.what for finding in missing_writes(acknowledged, store)), "")

@@ -1,0 +1,278 @@
+"""A file system in memory that simulates power failures: unsynced changes may be lost, as a whole or in part.
+
+It is stricter than real ones: any combination of unsynced names and contents may be lost. As on real disks, a write
+within one sector is atomic.
+"""
+
+import errno
+import os
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from pathlib import PurePosixPath
+from random import Random
+
+from raftimpl.server.storage.files import SystemCalls
+
+SECTOR = 512
+
+Change = Callable[["Inode", Random | None], None]
+"""A change of a file or folder. With a `Random`, only a random part of it is made."""
+
+
+class Crash(BaseException):
+    """The machine has stopped before a system call. All later calls raise this too."""
+
+
+class Inode:
+    """A file or folder: its current state, its durable state, and the changes since the last sync."""
+
+    def __init__(self, is_folder: bool) -> None:
+        self.is_folder = is_folder
+        self.content = bytearray()
+        self.entries: dict[str, Inode] = {}
+        self.durable_content = b""
+        self.durable_entries: dict[str, Inode] = {}
+        self.since: list[Change] = []
+
+    def sync(self) -> None:
+        """Make the changes durable, but not those that a failed sync has dropped."""
+        device = Inode(self.is_folder)
+        device.content, device.entries = bytearray(self.durable_content), dict(self.durable_entries)
+        for change in self.since:
+            change(device, None)
+        self.durable_content, self.durable_entries = bytes(device.content), device.entries
+        self.since.clear()
+
+    def after_power_loss(self, random: Random) -> "Inode":
+        lost = Inode(self.is_folder)
+        lost.content, lost.entries = bytearray(self.durable_content), dict(self.durable_entries)
+        for change in chosen(self.since, random):
+            change(lost, random)
+        lost.entries = {name: entry.after_power_loss(random) for name, entry in lost.entries.items()}
+        lost.durable_content, lost.durable_entries = bytes(lost.content), dict(lost.entries)
+        return lost
+
+
+def chosen(changes: list[Change], random: Random) -> list[Change]:
+    """Return a random selection of the changes."""
+    match random.randrange(4):
+        case 0:
+            return []
+        case 1:
+            return changes
+        case 2:
+            return changes[: random.randrange(len(changes) + 1)]
+        case _:
+            return [change for change in changes if random.random() < 0.5]
+
+
+def written(data: bytes, offset: int) -> Change:
+    def change(file: Inode, random: Random | None) -> None:
+        fits_sector = offset // SECTOR == (offset + len(data) - 1) // SECTOR
+        is_whole = random is None or fits_sector or random.random() < 0.5
+        overwrite(file, data if random is None or is_whole else torn(bytes(file.content), data, offset, random), offset)
+
+    return change
+
+
+def torn(old: bytes, data: bytes, offset: int, random: Random) -> bytes:
+    """Return the result of an incomplete write to several sectors.
+
+    `old` is the file before. Each sector contains its old or its new content.
+    """
+    parts, position = [], 0
+    while position < len(data):
+        size = SECTOR - (offset + position) % SECTOR
+        part = data[position : position + size]
+        kept = old[offset + position : offset + position + len(part)].ljust(len(part), bytes(1))
+        parts.append(part if random.random() < 0.5 else kept)
+        position += size
+    whole = b"".join(parts)
+    return whole if random.random() < 0.5 else whole[: random.randrange(len(whole) + 1)]
+
+
+def overwrite(file: Inode, data: bytes, offset: int) -> None:
+    file.content.extend(bytes(max(0, offset - len(file.content))))
+    file.content[offset : offset + len(data)] = data
+
+
+def truncated(size: int) -> Change:
+    def change(file: Inode, _: Random | None) -> None:
+        del file.content[size:]
+
+    return change
+
+
+def linked(name: str, inode: Inode | None, old: str = "") -> Change:
+    """Return the change that lets a name refer to a file, or removes it; `old` is removed too."""
+
+    def change(folder: Inode, _: Random | None) -> None:
+        folder.entries.pop(old, None)
+        folder.entries.pop(name, None)
+        if inode is not None:
+            folder.entries[name] = inode
+
+    return change
+
+
+class PowerSystem(SystemCalls):
+    """System calls in memory. Crashes before call number `stop_at`; the calls in `fail_at` fail."""
+
+    def __init__(self, root: Inode | None = None) -> None:
+        self.root = root or Inode(is_folder=True)
+        self.calls = 0
+        self.names: list[str] = []
+        self.stop_at: int | None = None
+        self.fail_at: dict[int, int] = {}
+        self._open: dict[int, Inode] = {}
+        self._locks: dict[int, Inode] = {}
+        self._next = 3
+        self._mutex = threading.RLock()
+
+    def is_regular(self, descriptor: int) -> bool:
+        return not self._open[descriptor].is_folder
+
+    def unlinked_size(self, descriptor: int) -> int:
+        return len(self._open[descriptor].content)
+
+    def killed(self) -> "PowerSystem":
+        """Return the file system after all its processes were killed."""
+        return PowerSystem(self.root)
+
+    def unplugged(self, random: Random) -> "PowerSystem":
+        """Return the file system after a power failure."""
+        return PowerSystem(self.root.after_power_loss(random))
+
+    @contextmanager
+    def _call(self, name: str) -> Iterator[None]:
+        with self._mutex:
+            self.calls += 1
+            self.names.append(name)
+            if self.stop_at is not None and self.calls >= self.stop_at:
+                raise Crash
+            if self.calls in self.fail_at:
+                raise error(self.fail_at[self.calls])
+            yield
+
+    def _sync(self, name: str, inode: Inode) -> None:
+        """Sync a file or folder. If that fails, unsynced changes of a file are dropped, as on Linux.
+
+        (Names are in the journal, and a file system whose journal fails accepts no more writes.)
+        """
+        try:
+            with self._call(name):
+                inode.sync()
+        except OSError:
+            if not inode.is_folder:
+                inode.since.clear()
+            raise
+
+    def _find(self, path: str) -> Inode:
+        inode = self.root
+        for part in filter(None, path.split("/")):
+            if not inode.is_folder:
+                raise error(errno.ENOTDIR)
+            if part not in inode.entries:
+                raise error(errno.ENOENT)
+            inode = inode.entries[part]
+        return inode
+
+    def _change(self, inode: Inode, change: Change) -> None:
+        change(inode, None)
+        inode.since.append(change)
+
+    def open(self, path: str, flags: int, mode: int = 0o777) -> int:  # type: ignore[override]
+        creates = bool(flags & os.O_CREAT)
+        with self._call("create" if creates else "open"):
+            folder, name = self._find(str(PurePosixPath(path).parent)), PurePosixPath(path).name
+            if creates and name not in folder.entries:
+                self._change(folder, linked(name, Inode(is_folder=False)))
+            inode = self._find(path)
+            if flags & os.O_TRUNC and inode.content:
+                self._change(inode, truncated(0))
+            self._next += 1
+            self._open[self._next] = inode
+            return self._next
+
+    def close(self, descriptor: int) -> None:
+        with self._call("close"):
+            del self._open[descriptor]
+            self._locks.pop(descriptor, None)
+
+    def pread(self, descriptor: int, size: int, offset: int) -> bytes:
+        with self._call("pread"):
+            return bytes(self._open[descriptor].content[offset : offset + size])
+
+    def pwrite(self, descriptor: int, data: bytes, offset: int) -> int:  # type: ignore[override]
+        """Write only a part of long data: the caller must call again."""
+        with self._call("pwrite"):
+            part = bytes(data)[: max(SECTOR, len(data) // 2)]
+            self._change(self._open[descriptor], written(part, offset))
+            return len(part)
+
+    def ftruncate(self, descriptor: int, size: int) -> None:
+        with self._call("ftruncate"):
+            self._change(self._open[descriptor], truncated(size))
+
+    def fdatasync(self, descriptor: int) -> None:  # type: ignore[override]
+        self._sync("fdatasync", self._open[descriptor])
+
+    def fsync(self, descriptor: int) -> None:  # type: ignore[override]
+        self._sync("fsync", self._open[descriptor])
+
+    def rename(self, old: str, new: str) -> None:  # type: ignore[override]
+        with self._call("rename"):
+            inode = self._find(old)
+            folder = self._find(str(PurePosixPath(new).parent))
+            self._change(folder, linked(PurePosixPath(new).name, inode, PurePosixPath(old).name))
+
+    def unlink(self, path: str) -> None:  # type: ignore[override]
+        with self._call("unlink"):
+            self._find(path)
+            self._change(self._find(str(PurePosixPath(path).parent)), linked(PurePosixPath(path).name, None))
+
+    def mkdir(self, path: str, mode: int = 0o777) -> None:  # type: ignore[override]
+        with self._call("mkdir"):
+            folder = self._find(str(PurePosixPath(path).parent))
+            self._change(folder, linked(PurePosixPath(path).name, Inode(is_folder=True)))
+
+    def listdir(self, path: str) -> list[str]:  # type: ignore[override]
+        with self._call("listdir"):
+            return list(self._find(path).entries)
+
+    def isdir(self, path: str) -> bool:  # type: ignore[override]
+        with self._mutex:
+            try:
+                return self._find(path).is_folder
+            except OSError:
+                return False
+
+    def flock(self, descriptor: int, operation: int) -> None:  # type: ignore[override]
+        with self._call("flock"):
+            if self._open[descriptor] in self._locks.values():
+                raise error(errno.EAGAIN)
+            self._locks[descriptor] = self._open[descriptor]
+
+    # For tests
+
+    def content(self, path: str) -> bytes:
+        return bytes(self._find(path).content)
+
+    def put(self, path: str, content: bytes) -> None:
+        """Replace the content of a file, as damage would."""
+        inode = self._find(path)
+        inode.since.clear()
+        inode.durable_content, inode.content = content, bytearray(content)
+
+    def remove(self, path: str) -> None:
+        folder = self._find(str(PurePosixPath(path).parent))
+        self._change(folder, linked(PurePosixPath(path).name, None))
+        folder.sync()
+
+    def listing(self, path: str) -> list[str]:
+        return sorted(self._find(path).entries)
+
+
+def error(number: int) -> OSError:
+    return OSError(number, os.strerror(number))

@@ -1,0 +1,235 @@
+"""Simulated TCP between processes, with delays, narrow links and partitions."""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable
+from contextvars import copy_context
+from dataclasses import dataclass
+from math import inf
+from random import Random
+from typing import Any, NamedTuple, cast
+
+from raftimpl.core.types import InstallSnapshot, Message, Role
+from raftimpl.etcd.wire.listener import Address, Listener
+from raftimpl.server.membership import Roster
+from raftimpl.server.transport.tcp import TcpTransport
+from raftproof.torture.simulated.virtual_time import Host, ProcessLoop
+
+RETRANSMISSION_S = 0.1
+
+BROKEN_AFTER_S = 5.0
+"""A connection whose data does not arrive ends after this time, as with the socket options of real servers."""
+
+
+@dataclass
+class NetworkConditions:
+    """The faults of all links. Each piece of data is delayed by up to `jitter_s`.
+
+    The others apply to the messages of Raft: probabilities of loss and duplication, and a delay that reorders them.
+    """
+
+    jitter_s: float = 0.002
+    loss: float = 0.0
+    duplication: float = 0.0
+    reordering_s: float = 0.0
+
+
+class VirtualNetwork:
+    """Hosts, by their names, that are `distance_s` apart."""
+
+    def __init__(self, random: Random, distance_s: float = 0.0002) -> None:
+        self.random = random
+        self.distance_s = distance_s
+        self.conditions = NetworkConditions()
+        self.cut: set[tuple[str, str]] = set()
+        """Senders and receivers between which nothing arrives."""
+        self.bytes_per_s: dict[str, float] = {}
+        """The hosts with a narrow link, and the speed of each of their connections."""
+        self.listeners: dict[Address, VirtualListener] = {}
+
+    def delay_s(self) -> float:
+        return self.distance_s + self.random.uniform(0, self.conditions.jitter_s)
+
+    def heal(self) -> None:
+        self.conditions = NetworkConditions()
+        self.cut.clear()
+        self.bytes_per_s.clear()
+
+
+class NetworkedProcess(ProcessLoop):
+    """A process whose connections use a virtual network."""
+
+    def __init__(self, host: Host, host_name: str, network: VirtualNetwork) -> None:
+        super().__init__(host)
+        self.host_name = host_name
+        self.network = network
+        self.sockets: dict[VirtualSocket, None] = {}
+
+    def close_sockets(self, unnoticed_s: float = 0.0) -> None:
+        """End all connections. If the host has lost power, its unsent data is lost, and others notice that later."""
+        for socket in list(self.sockets):
+            socket.has_power = not unnoticed_s
+            socket.close(unnoticed_s)
+
+    async def create_connection(self, protocol_factory: Any, host: str, port: int, **_: Any) -> Any:  # type: ignore[override]
+        await asyncio.sleep(2 * self.network.delay_s())
+        while self.network.cut & {(self.host_name, host), (host, self.host_name)}:
+            await asyncio.sleep(RETRANSMISSION_S)
+        listener = self.network.listeners.get((host, port))
+        if listener is None or listener.process.is_killed or self.is_killed:
+            raise ConnectionRefusedError(f"no server listens at {host}:{port}")
+        near = VirtualSocket(self)
+        near.peer = VirtualSocket(listener.process)
+        near.peer.peer = near
+        listener.add(near.peer)
+        return near.attach(protocol_factory())
+
+    async def connect_accepted_socket(self, protocol_factory: Any, sock: Any, **_: Any) -> Any:
+        return sock.attach(protocol_factory())
+
+
+def running_process() -> NetworkedProcess:
+    return cast("NetworkedProcess", asyncio.get_running_loop())
+
+
+class Segment(NamedTuple):
+    """Data on its way, and the true time at which it can arrive. Empty data is the end of the connection."""
+
+    data: bytes
+    due: float
+
+
+class VirtualSocket(asyncio.Transport):
+    """One end of a connection. Its data arrives at `peer` in order, or the connection ends."""
+
+    peer: "VirtualSocket"
+    has_power = True
+
+    def __init__(self, process: NetworkedProcess) -> None:
+        super().__init__({"socket": self})
+        self.process = process
+        process.sockets[self] = None
+        self._true_loop = process.host.true_loop
+        self._network = process.network
+        self._protocol: asyncio.Protocol | None = None
+        self._sent: deque[Segment] = deque()
+        self._sent_bytes = 0
+        self._unread: deque[bytes] = deque()
+
+    def attach(self, protocol: asyncio.Protocol) -> tuple["VirtualSocket", asyncio.Protocol]:
+        if self.is_closing():
+            raise ConnectionResetError("the connection ended")
+        self._protocol = protocol
+        protocol.connection_made(self)
+        self.process.call_soon(self._read)
+        return self, protocol
+
+    def setsockopt(self, *_: int) -> None:
+        """Do nothing: see BROKEN_AFTER_S."""
+
+    def is_closing(self) -> bool:
+        return self not in self.process.sockets
+
+    def get_write_buffer_size(self) -> int:
+        return self._sent_bytes
+
+    def write(self, data: Any) -> None:
+        if data and not self.is_closing():
+            self._send(bytes(data))
+
+    def close(self, unnoticed_s: float = 0.0) -> None:
+        if not self.is_closing():
+            del self.process.sockets[self]
+            self._send(b"", unnoticed_s)
+            if self._protocol:
+                self.process.call_soon(self._protocol.connection_lost, None)
+
+    def _send(self, data: bytes, later_s: float = 0.0) -> None:
+        self._sent.append(Segment(data, self._true_loop.time() + self._network.delay_s() + later_s))
+        self._sent_bytes += len(data)
+        if len(self._sent) == 1:
+            self._transmit()
+
+    def _transmit(self) -> None:
+        first = self._sent[0]
+        speed = min(self._network.bytes_per_s.get(end.process.host_name, inf) for end in (self, self.peer))
+        self._true_loop.call_at(max(first.due, self._true_loop.time()) + len(first.data) / speed, self._arrive)
+
+    def _arrive(self) -> None:
+        if (self.process.host_name, self.peer.process.host_name) in self._network.cut:
+            if self._true_loop.time() < self._sent[0].due + BROKEN_AFTER_S:
+                self._true_loop.call_later(RETRANSMISSION_S, self._arrive)
+            else:
+                self.close()
+                self.peer.close()
+            return
+        data = self._sent.popleft().data
+        self._sent_bytes -= len(data)
+        if self.has_power or not data:
+            self.peer._unread.append(data)
+            self.peer.process.call_soon(self.peer._read)
+        if self._sent:
+            self._transmit()
+
+    def _read(self) -> None:
+        while self._protocol and self._unread and not self.is_closing():
+            if data := self._unread.popleft():
+                self._protocol.data_received(data)
+            else:
+                self._protocol.eof_received()
+
+
+class VirtualListener(Listener):
+    """Accepts the connections to a process."""
+
+    def __init__(self, accept: Callable[[Any, Address], None], warning: str) -> None:
+        super().__init__(accept, warning)
+        self.process = running_process()
+        self._context = copy_context()  # it has the name of the server for the log
+        self._backlog: deque[Any] = deque()
+        self._is_started = False
+
+    async def bind(self, host: str, port: int) -> None:
+        self.process.network.listeners[host, port] = self
+
+    def start(self) -> None:
+        self._is_started = True
+        self.process.call_soon(self._accept_all)
+
+    def close(self) -> None:
+        self._is_started = False
+        network = self.process.network
+        network.listeners = {address: each for address, each in network.listeners.items() if each is not self}
+
+    def add(self, socket: VirtualSocket) -> None:
+        self._backlog.append(socket)
+        self.process.call_soon(self._accept_all, context=self._context)
+
+    def _accept_all(self) -> None:
+        while self._is_started and self._backlog:
+            socket = self._backlog.popleft()
+            self._accept(socket, (socket.peer.process.host_name, 0))
+
+
+class SimulatedTransport(TcpTransport):
+    """Also loses, duplicates and reorders single messages. TCP rarely does, but a node must tolerate it."""
+
+    appended_change: asyncio.Event
+    """Set when a leader has a change of members on its disk that it has not sent yet."""
+
+    def set_roster(self, roster: Roster) -> None:
+        super().set_roster(roster)
+        if roster.pending and self.node.state.role is Role.LEADER:
+            self.appended_change.set()
+
+    def send(self, to: int, message: Message, clock: int) -> None:
+        process = running_process()
+        random = process.network.random
+        conditions = process.network.conditions
+        if random.random() < conditions.loss:
+            return
+        for _ in range(2 if random.random() < conditions.duplication else 1):
+            if conditions.reordering_s and not isinstance(message, InstallSnapshot):  # it has its own connection
+                process.call_later(random.uniform(0, conditions.reordering_s), super().send, to, message, clock)
+            else:
+                super().send(to, message, clock)

@@ -1,0 +1,214 @@
+"""Operators who change the members and make backups, through any server, while faults and other operators go on.
+
+Their calls time out early. They retry, and some give up without knowing the outcome.
+"""
+
+import asyncio
+from collections.abc import Callable, Coroutine
+from contextlib import suppress
+from typing import Any, TypeVar
+
+from raftimpl.server.backend import NodeBackend
+from raftimpl.server.logs import logger
+from raftimpl.store import errors
+from raftimpl.store.requests import Member
+from raftproof.torture.checks import Finding
+from raftproof.torture.nemesis import Fault
+from raftproof.torture.simulated.cluster import VirtualCluster
+from raftproof.torture.simulated.disasters import Backup, save_snapshot
+from raftproof.torture.simulated.server import VirtualServer, moved, options_for
+from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+
+T = TypeVar("T")
+
+SPARES = 2
+"""The number of servers by which operators may grow a cluster."""
+
+TIMEOUTS_S = (0.02, 0.2, 2.0, 2.0)
+
+RETRY_DELAY_S = 0.1
+
+
+async def call(cluster: VirtualCluster, name: str, request: Callable[[NodeBackend], Coroutine[Any, Any, T]]) -> T:
+    """Send a request to a random server. Raises RefusedError or UnknownOutcomeError."""
+    await asyncio.sleep(cluster.random.uniform(0, RETRY_DELAY_S))
+    server = cluster.random.choice(cluster.active)
+    try:
+        async with asyncio.timeout(cluster.random.choice(TIMEOUTS_S)):
+            result = await server.call(request)
+    except (RefusedError, UnknownOutcomeError, TimeoutError) as error:
+        logger.info(f"operator: {name}", through=server.name, error=str(error) or "no answer in time")
+        if isinstance(error, TimeoutError):
+            raise UnknownOutcomeError("no answer in time") from error
+        raise
+    logger.info(f"operator: {name}", through=server.name)
+    return result
+
+
+async def insist(
+    cluster: VirtualCluster,
+    name: str,
+    request: Callable[[NodeBackend], Coroutine[Any, Any, object]],
+    *final: errors.RequestError,
+) -> bool:
+    """Repeat a request until it succeeds (True), or is refused with one of the `final` errors (False)."""
+    while True:
+        try:
+            await call(cluster, name, request)
+        except (RefusedError, UnknownOutcomeError) as error:
+            if error.__cause__ in final:
+                return False
+        else:
+            return True
+
+
+async def list_members(cluster: VirtualCluster) -> tuple[Member, ...]:
+    async def linearizable_list(backend: NodeBackend) -> tuple[Member, ...]:
+        await backend.confirm_read()
+        return backend.members()
+
+    while True:
+        with suppress(RefusedError, UnknownOutcomeError):
+            members = await call(cluster, "member list", linearizable_list)
+            for member in members:
+                if not member.is_learner:
+                    require_voter(cluster, member, "is listed as a voter")
+            return members
+
+
+def require_voter(cluster: VirtualCluster, member: Member, claim: str) -> None:
+    if member.number not in cluster.committed.voters | cluster.committed.removed:
+        cluster.findings.append(Finding("members", f"server {member.number} {claim}, but no such change is committed"))
+
+
+async def add(cluster: VirtualCluster, url: str, as_learner: bool) -> None:
+    """Add a member, start it, and promote it if it was added as a learner."""
+    await insist(cluster, f"member add {url}", lambda api: api.add_member((url,), as_learner), errors.peer_url_exists())
+    added = [member for member in await list_members(cluster) if member.peer_urls == (url,)]
+    if len(added) != 1:
+        cluster.findings.append(Finding("members", f"after its addition, {len(added)} members have the URL {url}"))
+        return
+    [member] = added
+    cluster.counts["added servers"] += 1
+
+    def options() -> Any:
+        others = (f"{other.name}={other.url}" for other in cluster.active if other.url != url)
+        return options_for(f"s{member.number}", url, others, initial_cluster_state="existing", **cluster.options)
+
+    server = cluster.install(options())
+    cluster.start(server)
+    while server.latest is None:
+        await asyncio.sleep(RETRY_DELAY_S)
+        server.options = options()  # for the next attempt: the other servers may be gone
+    final = errors.member_not_learner(), errors.member_not_found()
+    if as_learner and await insist(
+        cluster, f"member promote {server.name}", lambda api: api.promote_member(member.id), *final
+    ):
+        require_voter(cluster, member, "was promoted")
+
+
+async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) -> bool:
+    """Try to remove a member; return whether that is known to be done."""
+    if server.latest is None:
+        return False
+    member = server.latest.configuration.me
+    for _ in range(attempts):
+        try:
+            await call(cluster, f"member remove {server.name}", lambda api: api.remove_member(member.id))
+        except UnknownOutcomeError:
+            cluster.may_be_removed.add(member.number)
+            continue
+        except RefusedError as error:
+            if error.__cause__ != errors.member_not_found():
+                continue
+        else:
+            cluster.may_be_removed.add(member.number)
+        if member.number not in cluster.committed.removed:
+            cluster.findings.append(Finding("members", f"{server.name} was removed, but no such change is committed"))
+        cluster.counts["removed servers"] += 1
+        return True
+    return False
+
+
+# The faults of the schedule
+
+
+async def addition(cluster: VirtualCluster, fault: Fault) -> None:
+    on_order = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
+    if cluster.servers + on_order < cluster.founders + SPARES:
+        cluster.counts["new machines"] += 1
+        await add(cluster, f"http://new{cluster.counts['new machines']}:1", as_learner=fault.amount < 0.5)
+
+
+async def removal(cluster: VirtualCluster, fault: Fault) -> None:
+    """Remove a member, and let it run: it must stop by itself."""
+    if cluster.servers >= cluster.founders:
+        await remove(cluster, cluster.active[fault.victim], attempts=1 + int(3 * fault.amount))
+
+
+async def migration(cluster: VirtualCluster, fault: Fault) -> None:
+    """Add a server first, and then remove another one."""
+    old = cluster.active[fault.victim]
+    await addition(cluster, fault)
+    await asyncio.sleep(fault.seconds / 2)
+    if cluster.servers >= cluster.founders:
+        await remove(cluster, old, attempts=5)
+
+
+async def replacement(cluster: VirtualCluster, fault: Fault) -> None:
+    """Switch off a server, remove it, and add a new one at its address. If it cannot be removed, start it again."""
+    server = cluster.active[fault.victim]
+    if server in cluster.switched_off or cluster.moving.locked():
+        return
+    cluster.switched_off.add(server)
+    cluster.crash(server)
+    if await remove(cluster, server, attempts=5):
+        cluster.retire(server)
+        cluster.counts["replaced servers"] += 1
+        await add(cluster, server.url, as_learner=fault.amount < 0.5)
+    else:
+        cluster.switched_off.discard(server)
+        cluster.start(server)
+
+
+async def move(cluster: VirtualCluster, fault: Fault) -> None:
+    """Give a server another peer URL. One at a time: two servers that both move may not find each other."""
+    server = cluster.active[fault.victim]
+    if server.latest is None or server in cluster.switched_off or cluster.moving.locked():
+        return
+    id = server.latest.backend.member_id
+    cluster.counts["moved servers"] += 1
+    url = f"http://{server.host_name}:{1 + cluster.counts['moved servers']}"
+    async with cluster.moving:
+        name = f"member update {server.name} {url}"
+        if await insist(cluster, name, lambda api: api.update_member(id, (url,)), errors.member_not_found()):
+            server.kill()
+            server.options = moved(server.options, url)
+            cluster.start(server)
+
+
+async def any_change(cluster: VirtualCluster, fault: Fault) -> None:
+    change = cluster.random.choice((addition, removal, removal, migration, migration, move))
+    await change(cluster, fault._replace(victim=cluster.random.randrange(cluster.servers)))
+
+
+async def concurrent_changes(cluster: VirtualCluster, fault: Fault) -> None:
+    await asyncio.gather(*(any_change(cluster, fault) for _ in range(3)))
+
+
+async def backup(cluster: VirtualCluster, fault: Fault) -> None:
+    async def save(backend: NodeBackend) -> None:
+        cluster.backups.append(Backup(await save_snapshot(backend), acknowledged))
+
+    acknowledged = list(cluster.history.successful)
+    await insist(cluster, "snapshot save", save)
+
+
+async def transfer(cluster: VirtualCluster, fault: Fault) -> None:
+    """Ask the leader to transfer leadership to another server."""
+    target = cluster.active[fault.other].latest
+    if cluster.leader and target:
+        try:
+            await cluster.leader.call(lambda api: api.move_leader(target.backend.member_id))
+        except (RefusedError, UnknownOutcomeError):
+            cluster.counts["transfers that failed"] += 1

@@ -1,0 +1,203 @@
+"""A simulated machine, on which `raftimpl.server.process.started` runs as in a real process."""
+
+import asyncio
+import io
+import logging
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from contextlib import contextmanager
+from contextvars import Context
+from pathlib import Path
+from random import Random
+from typing import Any, TypeVar
+
+import structlog
+from msgspec.structs import replace
+from structlog.contextvars import bind_contextvars, merge_contextvars
+
+from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.server.backend import NodeBackend
+from raftimpl.server.config.limits import Limits, Timing
+from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
+from raftimpl.server.interfaces import DiskError
+from raftimpl.server.node.recorder import Recorder
+from raftimpl.server.process import Build, Server, started, transfer_leadership
+from raftimpl.store import errors
+from raftimpl.store.errors import RequestError
+from raftproof.torture.simulated.disk import ProcessSystem, VirtualDisk
+from raftproof.torture.simulated.network import NetworkedProcess, VirtualNetwork
+from raftproof.torture.simulated.virtual_time import Host
+from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+
+T = TypeVar("T")
+
+TIMING = Timing(heartbeat_interval=0.05, election_timeout=0.3, request_timeout=1.5)
+"""Shorter than in real clusters, so that a run contains more events."""
+
+SLOW_MACHINE_TIMING = TIMING._replace(work_slice=0, work_pause=0.002)
+"""Every entry is applied as if it were large: other requests are served between its steps."""
+
+LIMITS = Limits(batch_requests=8, append_entries=4, inputs=16, snapshot_entries=12, catch_up_entries=4)
+"""Small, so that logs are compacted and snapshots sent all the time."""
+
+SHUTDOWN_S = 0.01
+"""Time for running calls to end when a server stops."""
+
+MAX_UNNOTICED_S = 1.0
+"""Time until other servers notice the lost connections of a machine without power."""
+
+NAMES = [f"s{number}" for number in range(MAX_SERVER_ID + 1)]
+
+
+class TraceFile(io.BytesIO):
+    """A file that all processes of a machine continue."""
+
+    def close(self) -> None:
+        pass
+
+
+class VirtualServer:
+    """A machine with its disk and its options. The host in its peer URL is its name in the network.
+
+    `latest` is the server of the last process that has started completely. `on_start` is called in each such process,
+    `on_error` when an error has ended one.
+    """
+
+    def __init__(self, options: ServerOptions, build: Build, network: VirtualNetwork, seed: str) -> None:
+        self.options = options
+        self.name = options.name
+        self.host_name = url_of("listen-peer-urls", self.url).host
+        self.host = Host(asyncio.get_running_loop())
+        self.disk = VirtualDisk()
+        self.limits = LIMITS
+        self.trace = TraceFile()
+        self.recorder: Recorder | None = None
+        self.process: NetworkedProcess | None = None
+        self.latest: Server | None = None
+        self.is_serving = False
+        self.error: BaseException | None = None
+        self.on_start: Callable[[Server], None] = lambda _: None
+        self.on_error: Callable[[BaseException], None] = lambda _: None
+        self._build = build
+        self._network = network
+        self._random = Random(f"{seed}/{self.name}")
+
+    @property
+    def url(self) -> str:
+        return self.options.listen_peer_urls
+
+    def start(self) -> None:
+        """Start a process, unless there is one."""
+        if self.process is None:
+            self.error = None
+            self.process = NetworkedProcess(self.host, self.host_name, self._network)
+            self.process.set_exception_handler(self._on_unhandled_error)
+            self._stop_requested = asyncio.Event()
+            self.process.create_task(self._run(self.process), context=Context())
+
+    def terminate(self) -> None:
+        """Ask the process to stop, as SIGTERM does."""
+        self._stop_requested.set()
+
+    def kill(self, unnoticed_s: float = 0.0) -> None:
+        """End the process, as SIGKILL does: the operating system keeps all written data."""
+        if self.process:
+            self.process.kill()
+            self.process.close_sockets(unnoticed_s)
+            self.process = None
+            self.is_serving = False
+
+    def lose_power(self) -> None:
+        self.kill(self._random.uniform(0, MAX_UNNOTICED_S))
+        self.disk.root = self.disk.root.after_power_loss(self._random)
+
+    async def call(self, request: Callable[[NodeBackend], Coroutine[Any, Any, T]]) -> T:
+        """Run a client's request in the server. Raises RefusedError or UnknownOutcomeError."""
+        if not (self.process and self.latest and self.is_serving):
+            raise RefusedError("connection refused")
+        try:
+            return await self.process.call(request(self.latest.backend))
+        except ConnectionResetError as error:
+            raise UnknownOutcomeError(str(error)) from error
+        except RequestError as error:
+            if error in (errors.timed_out(), errors.stopped(), errors.transfer_timed_out()):
+                raise UnknownOutcomeError(error.text) from error
+            raise RefusedError(error.text) from error
+
+    async def _run(self, process: NetworkedProcess) -> None:
+        bind_contextvars(server=self.name)
+        system = ProcessSystem(self.disk, process, Random(self._random.random()))
+        timing = SLOW_MACHINE_TIMING if self._random.random() < 0.25 else TIMING
+        try:
+            configuration = configuration_of(self.options, system)._replace(timing=timing, limits=self.limits)
+            async with started(configuration, self._build, system, lambda _: self.recorder) as server:
+                await self._serve(server)
+        except Exception as error:
+            self._end(process, error)
+        else:
+            self._end(process, None)
+
+    async def _serve(self, server: Server) -> None:
+        server.node.stops_at_contradictions = True
+        self.on_start(server)
+        self.latest = server
+        self.is_serving = True
+        stop_requested = asyncio.create_task(self._stop_requested.wait())
+        await asyncio.wait([server.running, stop_requested], return_when=asyncio.FIRST_COMPLETED)
+        if not server.running.done():
+            await transfer_leadership(server.node)
+        self.is_serving = False
+        await asyncio.sleep(SHUTDOWN_S)
+
+    def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        if error and not isinstance(error, RequestError | DiskError):  # these are results of abandoned calls
+            self._end(process, error)
+
+    def _end(self, process: asyncio.AbstractEventLoop, error: BaseException | None) -> None:
+        if process is self.process:  # otherwise, it was killed
+            self.kill()
+            self.error = error
+            if error:
+                self.on_error(error)
+
+
+def options_for(name: str, url: str, others: Iterable[str], **more: Any) -> ServerOptions:
+    """Return the options of a server; `others` are the other parts of --initial-cluster."""
+    initial_cluster = ",".join([f"{name}={url}", *others])
+    return ServerOptions(name=name, data_dir="/data", listen_peer_urls=url, initial_cluster=initial_cluster, **more)
+
+
+def founder_options(servers: int, **more: Any) -> list[ServerOptions]:
+    urls = {name: f"http://{name}:1" for name in NAMES[:servers]}
+    return [
+        options_for(name, url, (f"{other}={urls[other]}" for other in urls if other != name), **more)
+        for name, url in urls.items()
+    ]
+
+
+def moved(options: ServerOptions, url: str) -> ServerOptions:
+    """Return the options of a server with another peer URL."""
+    others = options.initial_cluster.split(",")[1:]
+    return replace(options, listen_peer_urls=url, initial_cluster=",".join([f"{options.name}={url}", *others]))
+
+
+@contextmanager
+def logging_to(path: Path) -> Iterator[None]:
+    """Write the logs of all servers to one file, with the time of the running loop."""
+    now = asyncio.get_running_loop().time
+
+    def render(_: object, __: str, fields: Any) -> str:
+        head = f"{now():8.3f} {fields.pop('server', ''):4} {fields.pop('event')}"
+        return "  ".join([head, *(f"{name}={value}" for name, value in fields.items())])
+
+    before = structlog.get_config()
+    with path.open("w", encoding="utf-8") as file:
+        structlog.configure(
+            processors=[merge_contextvars, render],
+            wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
+            logger_factory=structlog.WriteLoggerFactory(file),
+        )
+        try:
+            yield
+        finally:
+            structlog.configure(**before)

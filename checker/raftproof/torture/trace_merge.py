@@ -1,0 +1,56 @@
+"""Merge the trace files of the servers (`raftimpl.server.node.recorder`) into one trace.
+
+The lines are ordered by logical clock, so a message is sent before it is received. Steps whose records did not survive
+a crash are left out: no other server can have seen their effects.
+"""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from heapq import merge
+
+import msgspec
+
+from raftimpl import trace
+from raftimpl.server.node.recorder import Line
+
+DECODER = msgspec.json.Decoder(Line)
+
+START = b'"event":"start"'
+
+
+def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source: str) -> Iterator[bytes]:
+    """Yield the lines of a trace in the format raftproof/trace/1. `parts` are the lines of each server's file.
+
+    Raises msgspec.DecodeError for an invalid line. The last line of a file may be torn; it is left out.
+    """
+    yield msgspec.json.encode(trace.header(names, source=source)) + b"\n"
+    survived = [[(line.clock, server, line.step) for line in durable_lines(part)] for server, part in enumerate(parts)]
+    for _, _, step in merge(*survived):
+        yield bytes(step) + b"\n"
+
+
+def durable_lines(part: Iterable[bytes]) -> list[Line]:
+    """Return the lines of a server's file, without the steps that a crash has undone."""
+    kept: list[Line] = []
+    for text in part:
+        if not text.endswith(b"\n"):
+            break
+        line = DECODER.decode(text)
+        if START in bytes(line.step)[:64]:  # the fields of a step have a fixed order
+            while kept and kept[-1].records > line.records:
+                kept.pop()
+        kept.append(line)
+    return kept
+
+
+def count_events(trace: Iterable[bytes]) -> Counter[str]:
+    counts: Counter[str] = Counter()
+    roles: dict[str, str] = {}
+    for step in map(msgspec.json.decode, trace):
+        if "state" in step:  # not the header
+            server, role = step["server"], step["state"]["role"]
+            counts["steps"] += 1
+            counts["elections won"] += role == "leader" != roles.get(server)
+            counts["snapshots received"] += step.get("message", {}).get("type") == "InstallSnapshot"
+            roles[server] = role
+    return counts

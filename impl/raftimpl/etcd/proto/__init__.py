@@ -1,0 +1,1 @@
+"""The protobuf messages of the API. `make proto` generates the modules from the .proto files."""

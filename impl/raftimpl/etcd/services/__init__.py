@@ -1,0 +1,1 @@
+"""The services of the API, except Watch, independent of the wire protocol."""

@@ -1,0 +1,113 @@
+"""The task that all watches of a server share: it reads new events from the store."""
+
+import asyncio
+from collections import deque
+from collections.abc import Callable, Sequence
+
+from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.failures import report_failure
+from raftimpl.etcd.fairness import Pace, in_slices
+from raftimpl.etcd.watch.index import Watcher, WatchIndex, indexed
+from raftimpl.store.errors import RequestError
+from raftimpl.store.requests import Event
+
+EVENTS_PER_TURN = 1000
+"""Approximate number of events to read from the store before others are served."""
+
+WATCHES_AT_ONCE = 10
+"""Watches to notify of a revision at once; others follow in slices."""
+
+
+class WatchHub:
+    """Sends new events to the watches that are up to date; others catch up in `WatchStream`.
+
+    `revision` is the last one sent, or being sent.
+    """
+
+    def __init__(self, backend: Backend) -> None:
+        self._backend = backend
+        self._index = WatchIndex()
+        self._following: asyncio.Task[None] | None = None
+        self._reports: deque[tuple[int, Callable[[int], None]]] = deque()
+        self.revision = self._synced = backend.store.revision
+
+    def join(self, watcher: Watcher) -> bool:
+        """Add a watch if it has received all events up to `revision`; return whether it has."""
+        if self._following is None:
+            self.revision = self._synced = self._backend.store.revision
+        if watcher.next_revision <= self.revision:
+            return False
+        self._index.add(watcher)
+        if self._following is None:
+            self._following = asyncio.ensure_future(self._follow())
+            self._following.add_done_callback(report_failure)
+        return True
+
+    def leave(self, watcher: Watcher) -> None:
+        """Remove a watch. Without any watch, the task ends."""
+        self._index.discard(watcher)
+        if not self._index and self._following is not None:
+            self._following.cancel()
+            self._following = None
+            self._synced = self._backend.store.revision
+            self._report()
+
+    def when_synced(self, report: Callable[[int], None]) -> None:
+        """Call a function with the current revision, once the watches here have all events up to it, and none later."""
+        revision = self._backend.store.revision
+        if self._following is None or self._synced >= revision:
+            report(revision)
+        else:
+            self._reports.append((revision, report))
+
+    def _report(self) -> None:
+        """Call the functions that wait for the last revision sent."""
+        while self._reports and self._reports[0][0] <= self._synced:
+            self._reports.popleft()[1](self._synced)
+
+    async def _follow(self) -> None:
+        while True:
+            await self._backend.wait_for_change(self.revision)
+            while changes := await self._next_changes():
+                for revision, events in changes:
+                    await self._notify(revision, events)
+                await asyncio.sleep(0)
+
+    async def _next_changes(self) -> Sequence[tuple[int, Sequence[Event]]]:
+        try:
+            return self._backend.store.changes(self.revision + 1, EVENTS_PER_TURN)
+        except RequestError:
+            await self._leave_behind()
+            return ()
+
+    async def _notify(self, revision: int, events: Sequence[Event]) -> None:
+        """Send a revision's events to the watches. Watches that start later do not get them."""
+        self.revision = revision
+        batch = await in_slices(indexed(events))
+        pace = Pace()
+        for number, watcher in enumerate(await self._index.matching_any(events, pace)):
+            if number >= WATCHES_AT_ONCE:
+                await pace.step()
+            if revision >= watcher.next_revision:
+                await watcher.stream.notify(watcher, revision, batch)
+        self._synced = revision
+        self._report()
+
+    async def _leave_behind(self) -> None:
+        """Let all watches catch up on their own, as their next events have been compacted.
+
+        This happens only after a very large number of changes in one turn, or when a snapshot replaces the store.
+        """
+        missed, self.revision = self.revision + 1, self._backend.store.revision
+        pace = Pace()
+        for watcher in list(self._index):
+            await pace.step()
+            watcher.stream.fall_behind(watcher, max(watcher.next_revision, missed))
+        self._synced = self.revision
+        self._report()
+
+    async def stop(self) -> None:
+        if self._following is not None:
+            self._following.cancel()
+            await asyncio.gather(self._following, return_exceptions=True)
+            self._following = None

@@ -1,0 +1,116 @@
+"""The service Watch: changes of keys, from now on or from an earlier revision on."""
+
+import asyncio
+from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Iterator
+from contextlib import aclosing
+from itertools import count
+
+from raftimpl.etcd.backend import Backend
+from raftimpl.etcd.fairness import turn
+from raftimpl.etcd.proto import rpc_pb2 as rpc
+from raftimpl.etcd.service import DEFAULTS, ApiOptions
+from raftimpl.etcd.watch.hub import WatchHub
+from raftimpl.etcd.watch.index import Watcher
+from raftimpl.etcd.watch.range_tree import FROM_KEY
+from raftimpl.etcd.watch.stream import NO_WATCH, WatchStream
+from raftimpl.http2.budgets import SharedBudgets
+from raftimpl.store import errors
+
+REQUESTS_PER_TURN = 20
+"""Requests of a stream to process before others are served."""
+
+MAX_FILTERS = 100
+"""Maximum number of filters of a watch; a request has space for a million."""
+
+
+class Watch:
+    """Serves streams that contain any number of watches."""
+
+    def __init__(
+        self, backend: Backend, hub: WatchHub, options: ApiOptions = DEFAULTS, budgets: SharedBudgets | None = None
+    ) -> None:
+        self._budgets = budgets
+        self.streams: set[WatchStream] = set()
+        self._options = options
+        self._backend = backend
+        self._hub = hub
+
+    async def watch(self, requests: AsyncIterator[rpc.WatchRequest]) -> AsyncGenerator[rpc.WatchResponse, None]:
+        """Process requests and send events until the client cancels, even after its last request."""
+        stream = WatchStream(self._backend, self._hub, self._options.max_request_bytes)
+        self.streams.add(stream)
+        tasks = [
+            asyncio.ensure_future(end_on_failure(stream, work))
+            for work in (take_requests(stream, requests), stream.catch_up(), self._send_progress(stream))
+        ]
+        try:
+            async with aclosing(stream.responses(self._budgets)) as responses:
+                async for response in responses:
+                    yield response
+                    del response  # see `reserved_memory`
+        finally:
+            self.streams.remove(stream)
+            stream.close()
+            for task in tasks:
+                task.cancel()
+            await asyncio.gather(*tasks, return_exceptions=True)
+
+    async def _send_progress(self, stream: WatchStream) -> None:
+        while True:
+            await asyncio.sleep(self._options.progress_interval_s)
+            await stream.wait_for_capacity()
+            self._hub.when_synced(stream.send_progress)
+
+
+async def end_on_failure(stream: WatchStream, work: Awaitable[None]) -> None:
+    try:
+        await work
+    except Exception as failure:
+        stream.fail(failure)
+
+
+async def take_requests(stream: WatchStream, requests: AsyncIterator[rpc.WatchRequest]) -> None:
+    """Process the requests of a stream. New watches without an id get the numbers from 0 that are not in use."""
+    ids, number = count(), 0
+    async for request in requests:
+        number += 1
+        name = request.WhichOneof("request_union")
+        if name == "create_request":
+            create(stream, ids, request.create_request)
+        elif name == "cancel_request":
+            stream.cancel(request.cancel_request.watch_id)
+        elif name == "progress_request":
+            stream.request_progress()
+        await stream.wait_for_capacity()
+        if number % REQUESTS_PER_TURN == 0:
+            await turn()
+
+
+def create(stream: WatchStream, ids: Iterator[int], request: rpc.WatchCreateRequest) -> None:
+    key = request.key or b"\0"
+    reason = ""
+    if request.start_revision < 0:
+        reason = errors.compacted().text
+    elif request.range_end and request.range_end != FROM_KEY and request.range_end <= key:
+        reason = "mvcc: watcher range is empty"
+    elif request.watch_id and request.watch_id in stream:
+        reason = "mvcc: duplicate watch ID provided on the WatchStream"
+    elif len(request.filters) > MAX_FILTERS:
+        reason = f"raftproof: more than {MAX_FILTERS} filters"
+    if reason:
+        stream.send(NO_WATCH, created=True, canceled=True, cancel_reason=reason)
+        return
+    stream.add(
+        Watcher(
+            stream,
+            request.watch_id or next(id for id in ids if id not in stream),
+            key,
+            request.range_end,
+            next_revision=request.start_revision or stream.revision + 1,
+            with_puts=rpc.WatchCreateRequest.NOPUT not in request.filters,
+            with_deletions=rpc.WatchCreateRequest.NODELETE not in request.filters,
+            with_prev_kv=request.prev_kv,
+            in_fragments=request.fragment,
+            wants_progress=request.progress_notify,
+        )
+    )

@@ -1,0 +1,33 @@
+"""Automatic compaction of the store's history, as by etcd's --auto-compaction-retention."""
+
+import asyncio
+from collections import deque
+from contextlib import suppress
+
+from raftimpl.core.types import Role
+from raftimpl.server.config.limits import Retention
+from raftimpl.server.node.node import Node
+from raftimpl.store.errors import RequestError
+from raftimpl.store.requests import Compact
+
+MIN_INTERVAL_S, MAX_INTERVAL_S = 0.1, 300.0
+
+
+async def compact_regularly(node: Node, retention: Retention) -> None:
+    """Compact the history that is not retained, while this server leads.
+
+    That happens ten times in the retained period, and at least every five minutes. Followers record their revisions
+    too, so that a new leader continues at once.
+    """
+    loop = asyncio.get_running_loop()
+    interval_s = max(MIN_INTERVAL_S, min(retention.seconds / 10 or MAX_INTERVAL_S, MAX_INTERVAL_S))
+    samples: deque[tuple[float, int]] = deque()
+    oldest = 0
+    while any(retention):
+        samples.append((loop.time(), node.machine.store.revision))
+        while samples and samples[0][0] <= loop.time() - retention.seconds:
+            oldest = samples.popleft()[1] - retention.revisions
+        if node.state.role is Role.LEADER and oldest > max(1, node.machine.store.compact_revision):
+            with suppress(RequestError):  # a client was faster, or there is no quorum: the next round tries again
+                await node.write(Compact(oldest))
+        await asyncio.sleep(interval_s)

@@ -1,0 +1,379 @@
+"""The options of a server, with etcd's names, from the command line or a file."""
+
+import hashlib
+from collections.abc import Iterator, Mapping, Sequence
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any, NamedTuple
+from urllib.parse import urlsplit
+
+import msgspec
+import yaml
+from msgspec.structs import replace
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.core.types import RaftError
+from raftimpl.etcd.service import DEFAULTS, ApiOptions
+from raftimpl.etcd.wire.tls import ClientTls as TlsFiles
+from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
+from raftimpl.server.config.limits import Limits, Retention, Timing
+from raftimpl.server.logs import LEVELS
+from raftimpl.server.storage.data_dir import Members, recorded_members
+from raftimpl.server.storage.files import SYSTEM_CALLS, SystemCalls
+from raftimpl.store.checks import MAX_OPERATIONS
+from raftimpl.store.requests import Member
+
+MAX_ELECTION_TIMEOUT_MS, MIN_PROGRESS_INTERVAL_S = 50_000, 0.1
+"""The same limits as in etcd."""
+
+MAX_REQUEST_BYTES = 10 << 20
+"""The largest --max-request-bytes that etcd recommends. Such a request fits into one message between servers."""
+
+
+class ConfigurationError(RaftError):
+    """Invalid server options. The text names the option and the expected value."""
+
+
+class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
+    """The options of a server, with etcd's names and meanings. Lists of URLs are separated by commas.
+
+    Times are in milliseconds, sizes in bytes. The default for "" depends on other options. `trace` does not exist in
+    etcd: the file to which the server writes a trace of all its steps. `notes` are warnings about other options.
+    """
+
+    name: str = "default"
+    data_dir: str = ""
+    listen_peer_urls: str = "http://localhost:2380"
+    listen_client_urls: str = "http://localhost:2379"
+    initial_advertise_peer_urls: str = "http://localhost:2380"
+    advertise_client_urls: str = ""
+    initial_cluster: str = ""
+    initial_cluster_state: str = "new"
+    initial_cluster_token: str = "etcd-cluster"
+    force_new_cluster: bool = False
+    heartbeat_interval: int = 100
+    election_timeout: int = 1000
+    pre_vote: bool = True
+    strict_reconfig_check: bool = True
+    snapshot_count: int = Limits().snapshot_entries
+    quota_backend_bytes: int = 0
+    max_request_bytes: int = DEFAULTS.max_request_bytes
+    max_txn_ops: int = DEFAULTS.max_txn_ops
+    auto_compaction_mode: str = "periodic"
+    auto_compaction_retention: str = "0"
+    watch_progress_notify_interval: str = "0"
+    listen_metrics_urls: str = ""
+    cert_file: str = ""
+    key_file: str = ""
+    client_cert_auth: bool = False
+    trusted_ca_file: str = ""
+    peer_cert_file: str = ""
+    peer_key_file: str = ""
+    peer_client_cert_auth: bool = False
+    peer_trusted_ca_file: str = ""
+    log_level: str = "info"
+    trace: str = ""
+    notes: tuple[str, ...] = ()
+
+
+class Url(NamedTuple):
+    """A URL to listen on or to connect to."""
+
+    scheme: str
+    host: str
+    port: int
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{self.scheme}://{host}:{self.port}"
+
+    @property
+    def is_loopback(self) -> bool:
+        """Whether only this machine can reach it."""
+        try:
+            return ip_address(self.host).is_loopback
+        except ValueError:
+            return self.host == "localhost"
+
+
+class ServerConfiguration(NamedTuple):
+    """The complete and valid configuration of a server.
+
+    If it `joins` a cluster, it must first ask the other servers for the `members`.
+    """
+
+    members: Members
+    joins: bool
+    data_dir: Path
+    options: ServerOptions
+    listen_peers: tuple[Url, ...]
+    listen_clients: tuple[Url, ...]
+    client_urls: tuple[Url, ...]
+    timing: Timing
+    limits: Limits
+    client_tls: TlsFiles | None
+    peer_tls: TlsFiles | None
+    listen_metrics: tuple[Url, ...]
+    retention: Retention
+    api: ApiOptions
+
+    @property
+    def me(self) -> Member:
+        return self.members.me
+
+    def warnings(self) -> Iterator[str]:
+        yield from self.options.notes
+        for name in ("max_request_bytes", "max_txn_ops"):
+            if getattr(self.options, name) > (most := getattr(self.api, name)):
+                yield f"--{name.replace('_', '-')} is reduced to its maximum, {most}"
+        for url in (*self.listen_clients, *self.listen_peers):
+            if url.scheme == "http" and not url.is_loopback:
+                yield f"{url} is open to other machines without TLS: anyone who reaches it can read and write all data"
+
+
+class OptionsLoader(yaml.SafeLoader):
+    """Reads YAML, but leaves dates and numbers as text, as in etcd: the options define the types."""
+
+    yaml_implicit_resolvers = {  # noqa: RUF012  as in the base class
+        first: [(tag, pattern) for tag, pattern in resolvers if tag.endswith((":bool", ":null"))]
+        for first, resolvers in yaml.SafeLoader.yaml_implicit_resolvers.items()
+    }
+
+    def flatten_mapping(self, node: yaml.MappingNode) -> None:
+        """Ignore merge keys (<<): a few lines of them can fill the memory."""
+
+
+def options_in(content: bytes, source: str) -> Mapping[str, Any]:
+    """Return the options in a file's content, YAML as in etcd's --config-file.
+
+    Raises ConfigurationError.
+    """
+    try:
+        found = yaml.load(content, OptionsLoader)
+    except yaml.MarkedYAMLError as error:
+        line = f", line {error.problem_mark.line + 1}" if error.problem_mark else ""
+        raise ConfigurationError(f"{source}{line}: invalid YAML: {error.problem}") from error
+    except (yaml.YAMLError, ValueError, TypeError, RecursionError) as error:
+        raise ConfigurationError(f"{source}: invalid YAML: {error}") from error
+    if not isinstance(found, dict):
+        raise ConfigurationError(f"{source}: expected options, in lines such as 'name: s1'")
+    return dict(flattened(found))
+
+
+def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequence[str] = ()) -> ServerOptions:
+    """Return the options with their types. Raises ConfigurationError."""
+    own, notes = {}, [f"the variable {name} is ignored: there is no such option" for name in unknown_variables]
+    for name, value in flattened(given):
+        if reason := lookup(WITHOUT_EFFECT, name):
+            notes.append(f"--{name} has no effect: {reason}")
+        elif (harmless := lookup(UNSUPPORTED, name)) is None:
+            own[name] = value
+        elif value and value != harmless:
+            raise ConfigurationError(f"{source}: --{name} is not supported: leave it out")
+    try:
+        return msgspec.convert(own | {"notes": notes}, ServerOptions, strict=False)
+    except (msgspec.ValidationError, ValueError) as error:
+        raise ConfigurationError(f"{source}: {error}") from error
+
+
+def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS) -> ServerConfiguration:
+    o = options
+    members = members_of(options)
+    if recorded := recorded_members(data_dir_of(options), system):
+        members = with_options(recorded, options)
+    client_tls = tls_files("", o.cert_file, o.key_file, o.trusted_ca_file, o.client_cert_auth)
+    peer_tls = tls_files("peer-", o.peer_cert_file, o.peer_key_file, o.peer_trusted_ca_file, o.peer_client_cert_auth)
+    listen_peers = urls_of("listen-peer-urls", o.listen_peer_urls)
+    listen_clients = urls_of("listen-client-urls", o.listen_client_urls)
+    if o.initial_cluster:  # otherwise there are no other servers to connect to
+        urls = [url_of("initial-cluster", url) for server in members.servers for url in server.peer_urls]
+        require_scheme("initial-cluster", urls, peer_tls, "peer-")
+    require_scheme("listen-peer-urls", listen_peers, peer_tls, "peer-")
+    require_scheme("listen-client-urls", listen_clients, client_tls, "")
+    listen_metrics = urls_of("listen-metrics-urls", o.listen_metrics_urls) if o.listen_metrics_urls else ()
+    require_scheme("listen-metrics-urls", [url for url in listen_metrics if url.scheme == "https"], client_tls, "")
+    return ServerConfiguration(
+        members=members,
+        joins=o.initial_cluster_state == "existing" and not recorded,
+        data_dir=data_dir_of(options),
+        options=options,
+        listen_peers=listen_peers,
+        listen_clients=listen_clients,
+        client_urls=urls_of("advertise-client-urls", o.advertise_client_urls or o.listen_client_urls),
+        timing=Timing(
+            heartbeat_interval=o.heartbeat_interval / 1000,
+            election_timeout=o.election_timeout / 1000,
+            request_timeout=5 + 2 * o.election_timeout / 1000,
+        ),
+        limits=Limits(snapshot_entries=o.snapshot_count, catch_up_entries=max(1, o.snapshot_count // 10)),
+        client_tls=client_tls,
+        peer_tls=peer_tls,
+        listen_metrics=listen_metrics,
+        retention=retention_of(o.auto_compaction_mode or "periodic", o.auto_compaction_retention or "0"),
+        api=api_options_of(options),
+    )
+
+
+def with_options(recorded: Members, options: ServerOptions) -> Members:
+    """Return the members of an existing data folder. The options only tell where they are now.
+
+    A single server that never got a name, as after a restore with --data-dir alone, takes the one in the options.
+    """
+    given = {server.name: server.peer_urls for server in members_of(options).servers}
+    if len(recorded.servers) == 1 and recorded.me.name == ServerOptions().name:
+        recorded = recorded.with_me(replace(recorded.me, name=options.name))
+    if recorded.me.name != options.name:
+        raise ConfigurationError(
+            f"{data_dir_of(options)} belongs to server {recorded.me.name}, not {options.name}: use its name, or another"
+            " --data-dir"
+        )
+    known = (replace(server, peer_urls=given.get(server.name, server.peer_urls)) for server in recorded.servers)
+    return replace(recorded, servers=tuple(known))
+
+
+def api_options_of(options: ServerOptions) -> ApiOptions:
+    interval_s = seconds_of("watch-progress-notify-interval", options.watch_progress_notify_interval, "ns")
+    return ApiOptions(
+        min(options.max_request_bytes, MAX_REQUEST_BYTES),
+        min(options.max_txn_ops, MAX_OPERATIONS),
+        max(MIN_PROGRESS_INTERVAL_S, interval_s or DEFAULTS.progress_interval_s),
+    )
+
+
+def seconds_of(option: str, text: str, default_unit: str) -> float:
+    seconds = duration_s(text, default_unit)
+    if seconds is None:
+        raise ConfigurationError(f"invalid --{option} {text!r}: expected a duration such as 5s, 30m or 1h")
+    return seconds
+
+
+def retention_of(mode: str, text: str) -> Retention:
+    if mode == "periodic":
+        return Retention(seconds=seconds_of("auto-compaction-retention", text, "h"))
+    if mode != "revision":
+        raise ConfigurationError(f"invalid --auto-compaction-mode {mode!r}: expected periodic or revision")
+    if not (text.isdecimal() and len(text) < 19):
+        raise ConfigurationError(f"invalid --auto-compaction-retention {text!r}: expected a number of revisions")
+    return Retention(revisions=int(text))
+
+
+def data_dir_of(options: ServerOptions) -> Path:
+    return Path(options.data_dir or f"{options.name}.raftproof")
+
+
+def members_of(options: ServerOptions, restored: str = "") -> Members:
+    """Return the members of a new cluster. Raises ConfigurationError.
+
+    All ids also depend on `restored`, the SHA-256 of the snapshot with which a restored cluster begins, "" for other
+    clusters. So it never mixes with the old cluster, even if all options are the same.
+    """
+    for problem in problems(options):
+        raise ConfigurationError(problem)
+    options = replace(options, initial_cluster_token=options.initial_cluster_token + restored)
+    servers = tuple(servers_of(options))
+    names = [server.name for server in servers]
+    if options.name not in names:
+        raise ConfigurationError(
+            f"invalid --name {options.name}: expected a server in --initial-cluster, {', '.join(names)}"
+        )
+    cluster_id = id_of(options.initial_cluster_token, *names)
+    return Members(cluster_id, names.index(options.name), len(servers), servers)
+
+
+def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condition for each value
+    """Yield a message for each invalid value that can be judged alone."""
+    for name in options.__struct_fields__:
+        text = str(getattr(options, name))
+        if "\0" in text or text.encode(errors="ignore").decode() != text:
+            yield f"invalid --{name.replace('_', '-')} {text!r}: expected text in UTF-8, without NUL"
+    if not options.name:
+        yield "invalid --name '': expected a name that is unique in the cluster"
+    for name in ("heartbeat_interval", "election_timeout", "snapshot_count", "max_request_bytes", "max_txn_ops"):
+        if getattr(options, name) < 1:
+            yield f"invalid --{name.replace('_', '-')} {getattr(options, name)}: expected at least 1"
+    if options.election_timeout < 5 * options.heartbeat_interval:
+        yield (
+            f"invalid --election-timeout {options.election_timeout}: expected at least 5 times --heartbeat-interval "
+            f"{options.heartbeat_interval}, so that a late heartbeat does not cause an election"
+        )
+    if options.election_timeout > MAX_ELECTION_TIMEOUT_MS:
+        yield f"invalid --election-timeout {options.election_timeout}: expected at most {MAX_ELECTION_TIMEOUT_MS}"
+    if "/" in options.name and not options.data_dir:
+        yield f"invalid --name {options.name}: expected a name without a slash, or --data-dir"
+    if options.initial_cluster_state not in ("new", "existing"):
+        yield f"invalid --initial-cluster-state {options.initial_cluster_state!r}: expected new or existing"
+    if options.log_level not in LEVELS:
+        yield f"invalid --log-level {options.log_level!r}: expected one of {', '.join(LEVELS)}"
+
+
+def servers_of(options: ServerOptions) -> Iterator[Member]:
+    """Yield the servers of the cluster, sorted by name, so that all servers use the same numbers."""
+    initial = options.initial_cluster or f"{options.name}={options.initial_advertise_peer_urls}"
+    option = "initial-cluster" if options.initial_cluster else "initial-advertise-peer-urls"
+    found: dict[str, list[Url]] = {}
+    for part in initial.split(","):
+        name, separator, url = part.partition("=")
+        if not separator or not name.strip():
+            raise ConfigurationError(f"invalid --initial-cluster {part!r}: expected name=http://host:port")
+        found.setdefault(name.strip(), []).append(url_of(option, url))
+    addresses = [address for urls in found.values() for address in urls]
+    for address in addresses:
+        if addresses.count(address) > 1:
+            raise ConfigurationError(
+                f"invalid --initial-cluster: {address} occurs twice; each server needs its own URL"
+            )
+    if len(found) > MAX_SERVERS:
+        raise ConfigurationError(f"invalid --initial-cluster: expected 1 to {MAX_SERVERS} servers, got {len(found)}")
+    for number, (name, urls) in enumerate(sorted(found.items())):
+        yield Member(number, id_of(options.initial_cluster_token, "member", name), name, tuple(map(str, urls)))
+
+
+def id_of(*texts: str) -> int:
+    """Return a number from 1 to 2^64 - 1 that depends only on these texts."""
+    digest = hashlib.sha256("\0".join(texts).encode()).digest()
+    return int.from_bytes(digest[:8]) or 1
+
+
+def urls_of(option: str, text: str) -> tuple[Url, ...]:
+    return tuple(url_of(option, part) for part in text.split(","))
+
+
+def url_of(option: str, text: str) -> Url:
+    try:
+        parts = urlsplit(text.strip())
+        port = parts.port
+    except ValueError as error:
+        raise ConfigurationError(f"invalid --{option} {text!r}: {error}") from error
+    if parts.scheme not in ("http", "https") or not parts.hostname or port is None or parts.path not in ("", "/"):
+        raise ConfigurationError(f"invalid --{option} {text!r}: expected http://host:port or https://host:port")
+    try:
+        parts.hostname.encode("idna")  # the resolver would raise UnicodeError, not OSError
+        is_valid = parts.hostname.isprintable()
+    except UnicodeError:
+        is_valid = False
+    if not is_valid:
+        raise ConfigurationError(f"invalid --{option} {text!r}: expected an IP address or a host name")
+    return Url(parts.scheme, parts.hostname, port)
+
+
+def tls_files(prefix: str, cert: str, key: str, trusted_ca: str, requires_certificate: bool) -> TlsFiles | None:
+    """Return the files for TLS; None without TLS. Raises ConfigurationError if a file is missing."""
+    if not (cert or key or trusted_ca or requires_certificate):
+        return None
+    if not (cert and key):
+        raise ConfigurationError(f"TLS requires both --{prefix}cert-file and --{prefix}key-file")
+    if requires_certificate and not trusted_ca:
+        raise ConfigurationError(f"--{prefix}client-cert-auth requires --{prefix}trusted-ca-file")
+    for kind, path in (("cert", cert), ("key", key), ("trusted-ca", trusted_ca)):
+        if path and not Path(path).is_file():
+            raise ConfigurationError(f"invalid --{prefix}{kind}-file {path}: no such file")
+    return TlsFiles(Path(cert), Path(key), Path(trusted_ca) if trusted_ca else None)
+
+
+def require_scheme(option: str, urls: Sequence[Url], tls: TlsFiles | None, prefix: str) -> None:
+    """Raise ConfigurationError unless URLs are https with TLS files, and http without."""
+    for url in urls:
+        if url.scheme == "https" and tls is None:
+            raise ConfigurationError(f"--{option} {url} requires --{prefix}cert-file and --{prefix}key-file")
+        if url.scheme == "http" and tls is not None:
+            raise ConfigurationError(f"invalid --{option} {url}: expected https, because --{prefix}cert-file is set")

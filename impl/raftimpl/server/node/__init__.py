@@ -1,0 +1,1 @@
+"""The driver of the core: timers, client requests, and the execution of its outputs."""

@@ -1,0 +1,96 @@
+"""A server's part of a trace: all its steps, with times of a logical clock, in a file of its own.
+
+A step is written to this file before its records are fsynced, and nothing of it is visible to other servers before that
+fsync. So the files of all servers together contain every step that others can have seen, even of killed servers. They
+may also contain steps whose records were lost in a crash. `records` identifies these: it is the number of the last
+record that a step needs, and the next start contains the number of recovered records. `raftproof.torture.trace_merge`
+removes lost steps when it merges the files.
+
+The clock is Lamport's: it increases with each step, and exceeds the clock of every received message.
+"""
+
+import os
+from collections.abc import Sequence
+from pathlib import Path
+from typing import BinaryIO
+
+import msgspec
+
+from raftimpl import trace
+from raftimpl.core.types import Input, Log, Receive, ServerState, Step
+
+ENCODER = msgspec.json.Encoder()
+
+
+class Line(msgspec.Struct, frozen=True):
+    """A step (`raftimpl.trace.step_record`), its logical time, and the last record on disk that it needs."""
+
+    clock: int
+    records: int
+    step: msgspec.Raw
+
+
+class Recorder:
+    """Writes a node's steps to a file. `names` are those of all servers; `clock` is the time of the last line."""
+
+    def __init__(self, file: BinaryIO, names: Sequence[str], clock: int = 0) -> None:
+        self._file, self._names, self._last = file, names, clock
+        self._unwritten: list[bytes] = []
+
+    def started(self, state: ServerState, records: int) -> int:
+        """Record a start with the recovered log; return the logical clock to continue from."""
+        self._last += 1
+        self._add_line(self._last, records, trace.start_record(self._names, state, Log((), state.log.snapshot)))
+        self.flush()
+        return self._last
+
+    def stepped(self, clock: int, before: ServerState, input: Input, step: Step, records: int) -> None:
+        """Record a step, unless it is a timer without any effect."""
+        self._last = clock
+        if step.state == before and not step.outputs and not isinstance(input, Receive):
+            return
+        self._add_line(clock, records, trace.step_record(self._names, before, input, step.state, step.outputs))
+
+    def _add_line(self, clock: int, records: int, step: trace.Json) -> None:
+        line = Line(clock, records, msgspec.Raw(ENCODER.encode(step)))
+        self._unwritten.append(ENCODER.encode(line) + b"\n")
+
+    def flush(self) -> None:
+        """Write the recorded steps to the operating system, so that they survive a crash of this process."""
+        if self._unwritten:
+            self._file.write(b"".join(self._unwritten))
+            self._file.flush()
+            self._unwritten.clear()
+
+    def close(self) -> None:
+        self.flush()
+        self._file.close()
+
+
+def open_recorder(path: Path, names: Sequence[str]) -> Recorder:
+    """Continue a trace file, or create one. An incomplete last line is removed.
+
+    Raises OSError, or msgspec.DecodeError if the file is not a trace; it is not changed then.
+    """
+    file = path.open("a+b")
+    try:
+        return Recorder(file, names, truncate_incomplete_line(file))
+    except BaseException:
+        file.close()
+        raise
+
+
+def truncate_incomplete_line(file: BinaryIO) -> int:
+    """Remove an incomplete last line. Return the clock of the last complete line; 0 if there is none."""
+    end = file.seek(0, os.SEEK_END)
+    tail, start = b"", end
+    while start > 0 and tail.count(b"\n") < 2:
+        start = max(0, start - (1 << 16))
+        file.seek(start)
+        tail = file.read(end - start)
+    whole = tail[: tail.rfind(b"\n") + 1]
+    lines = whole.splitlines()
+    clock = msgspec.json.decode(lines[-1], type=Line).clock if lines else 0
+    file.truncate(start + len(whole))
+    file.seek(0, os.SEEK_END)
+    return clock

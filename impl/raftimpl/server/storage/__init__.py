@@ -1,0 +1,1 @@
+"""The data folder: write-ahead log, snapshots and backups."""

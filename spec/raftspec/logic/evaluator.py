@@ -1,0 +1,300 @@
+"""Evaluation of the specification on finite states.
+
+A state stores only the values that differ from the default, the first value of the domain (0, False, server 0, ...).
+Two states are therefore the same if and only if they are equal. Each formula is compiled to Python closures once.
+"""
+
+import operator
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import combinations, product, starmap
+from typing import Any, NamedTuple
+
+from raftspec.logic.language import *
+from raftspec.quorum import majority
+from raftspec.raft import CONFIGURATION, ENTRY, INDEX, MESSAGE, QUORUM, SERVER, TERM
+
+Value = Hashable
+Values = Mapping[tuple[Value, ...], Value]
+State = Mapping[str, Values]
+"""The values of each function that differ from the default."""
+
+Change = tuple[Function, tuple[Value, ...], Value]
+"""A function, its arguments, and the new value there."""
+
+Bindings = dict[str, Any]
+
+EMPTY: State = {}
+
+
+class Scope(NamedTuple):
+    """The context for evaluating an expression: two states and the variable bindings."""
+
+    state: State
+    after: State
+    bindings: Bindings
+
+
+Compiled = Callable[[Scope], Any]
+
+BINARY = {"+": operator.add, "=": operator.eq, "<=": operator.le, "<": operator.lt}
+
+
+@dataclass(frozen=True)
+class Universe:
+    """Finite domains, each starting with the default value, and the constant functions."""
+
+    domains: Mapping[Sort, Sequence[Value]]
+    constants: Mapping[str, Callable[..., Value]] = field(default_factory=dict)
+
+    def domain(self, sort: Sort) -> Sequence[Value]:
+        return (False, True) if sort == BOOLEAN else self.domains[sort]
+
+
+class Members(NamedTuple):
+    """A configuration: its voters and, in joint consensus, the outgoing ones (thesis, section 4.3)."""
+
+    voters: frozenset[Any]
+    outgoing: frozenset[Any] = frozenset()
+
+    def is_voter(self, server: Any) -> bool:
+        return server in self.voters or server in self.outgoing
+
+    def is_quorum(self, servers: frozenset[Any]) -> bool:
+        return all(len(part & servers) >= majority(len(part)) for part in self if part)
+
+    def may_lead_to(self, other: "Members") -> bool:
+        """Return whether the other is one step away: one voter more or less, or into or out of joint consensus."""
+        if not other.voters:
+            return False
+        if self.outgoing:
+            return other == Members(self.voters)
+        if other.outgoing:
+            return other.outgoing == self.voters
+        return len(self.voters ^ other.voters) <= 1
+
+
+def smallest_quorums(servers: int, configurations: Sequence[Members]) -> tuple[frozenset[int], ...]:
+    """Return the quorums of all configurations that are no longer quorums without one of their servers."""
+    every = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
+    return tuple(
+        quorum
+        for quorum in every
+        if any(c.is_quorum(quorum) and not any(c.is_quorum(quorum - {s}) for s in quorum) for c in configurations)
+    )
+
+
+class Entry(NamedTuple):
+    """A log entry: the configuration after it, and the index of the last change up to it. See `raftspec.raft`."""
+
+    term: int
+    value: int = 0
+    members: Members | None = None
+    changed_at: int = 0
+
+
+def cluster(
+    servers: int,
+    terms: int,
+    indexes: int,
+    messages: int = 1,
+    values: int = 1,
+    configurations: Sequence[Members] = (),
+    when_appended: bool = False,
+) -> Universe:
+    """Return the universe of a small cluster.
+
+    Terms are 0 to `terms`, indexes 0 to `indexes`, and there are `messages` AppendEntries messages. If there are
+    `configurations`, the cluster begins with the first, and entries may change to the others; else the voters
+    never change.
+    """
+    first = configurations[0] if configurations else Members(frozenset(range(servers)))
+    members = configurations or (None,)
+    changes = range(indexes + 1) if configurations else (0,)
+    return Universe(
+        {
+            SERVER: range(servers),
+            QUORUM: smallest_quorums(servers, configurations or (first,)),
+            ENTRY: tuple(starmap(Entry, product(range(terms + 1), range(values), members, changes))),
+            MESSAGE: range(messages),
+            TERM: range(terms + 1),
+            INDEX: range(indexes + 1),
+            CONFIGURATION: tuple(configurations) or (first,),
+        },
+        {
+            "member": lambda server, quorum: server in quorum,
+            "common": lambda one, other: min(one & other, default=0),
+            "term_of": lambda entry: entry[0],
+            "is_voter": lambda server, members: members.is_voter(server),
+            "is_quorum": lambda quorum, members: not configurations or members.is_quorum(quorum),
+            "may_follow": lambda one, other: one.may_lead_to(other),
+            "first_configuration": lambda: first,
+            "configuration_of": lambda entry: entry[2] if configurations else first,
+            "changed_at": lambda entry: entry[3] if configurations else 0,
+            "when_appended": lambda: when_appended,
+        },
+    )
+
+
+@dataclass(frozen=True, eq=False)
+class Concrete:
+    """Evaluates a specification's formulas in a universe. Formulas are compiled on first use."""
+
+    specification: Specification
+    universe: Universe
+    _compiled: dict[Expression, Compiled] = field(default_factory=dict)
+
+    # States
+
+    def initial(self) -> State:
+        """Return the initial state, in which every function has its default value everywhere."""
+        for function in self.specification.state:
+            if function.initially not in (None, self.default(function)):
+                raise SpecificationError(f"{function.name} does not begin as {self.default(function)!r}")
+        return {function.name: {} for function in self.specification.state}
+
+    def default(self, function: Function) -> Value:
+        return self.universe.domain(function.result)[0]
+
+    def refusal(self, action: Action, state: State, arguments: Mapping[str, Value]) -> str | None:
+        """Return the name of the first false guard, or None if the action is enabled."""
+        scope = Scope(state, EMPTY, dict(arguments))
+        for name, guard in action.guard.items():
+            if not self.compiled(guard)(scope):
+                return name
+        return None
+
+    def after(self, action: Action, state: State, arguments: Mapping[str, Value]) -> State:
+        """Return the state after an action, without checking its guards."""
+        changed = {a.function.name: dict(state[a.function.name]) for a in action.update}
+        for function, at, value in self.changes(action, state, arguments):
+            if value == self.default(function):
+                changed[function.name].pop(at, None)
+            else:
+                changed[function.name][at] = value
+        return {**state, **changed}
+
+    def changes(self, action: Action, state: State, arguments: Mapping[str, Value]) -> Iterator[Change]:
+        """Yield the changes that an action makes.
+
+        Raises SpecificationError if one leaves the universe. Reads the state only with `get`, and only the functions
+        that the action's formulas mention.
+        """
+        for assignment in action.update:
+            function, where, value = assignment.function, assignment.where, assignment.value
+            free = [argument for argument in assignment.arguments if action.is_everywhere(argument)]
+            for chosen in product(*(self.universe.domain(variable.sort) for variable in free)):
+                bindings = {variable.name: one for variable, one in zip(free, chosen, strict=True)}
+                scope = Scope(state, EMPTY, {**arguments, **bindings})
+                if self.compiled(where)(scope):
+                    at = tuple([self.compiled(argument)(scope) for argument in assignment.arguments])
+                    new = self.compiled(value)(scope)
+                    self._require_inside(action, function, at, new)
+                    yield function, at, new
+
+    def _require_inside(self, action: Action, function: Function, arguments: tuple[Value, ...], value: Value) -> None:
+        """Raise SpecificationError for values outside the universe: quantifiers would miss them."""
+        for sort, one in zip((*function.arguments, function.result), (*arguments, value), strict=True):
+            if one not in self.universe.domain(sort):
+                where = ", ".join(map(repr, arguments))
+                raise SpecificationError(f"{action.name} leaves the universe: {function.name}[{where}] := {value!r}")
+
+    # Formulas
+
+    def value(self, expression: Expression, state: State, after: State = EMPTY, **bindings: Value) -> Any:
+        """Return the value of an expression; `after` is needed only for formulas about two states."""
+        return self.compiled(expression)(Scope(state, after, dict(bindings)))
+
+    def broken(self, claims: Iterable[Claim], state: State, after: State = EMPTY) -> list[str]:
+        return [claim.name for claim in claims if not self.value(claim.formula, state, after)]
+
+    def compiled(self, expression: Expression) -> Compiled:
+        if expression not in self._compiled:
+            self._compiled[expression] = self._compile(expression)
+        return self._compiled[expression]
+
+    def _compile(self, expression: Expression) -> Compiled:
+        if isinstance(expression, ForAll):
+            return self._for_all(expression)
+        operands = tuple(map(self.compiled, operands_of(expression)))
+        match expression:
+            case Variable(name):
+                return lambda scope: scope.bindings[name]
+            case Constant(value):
+                return lambda scope: value
+            case Apply(function, is_after=is_after):
+                return self._apply(function, operands, is_after)
+            case Call(definition):
+                given = [(p.name, operand) for p, operand in zip(definition.parameters, operands, strict=True)]
+                body = self.compiled(definition.body)
+                return lambda scope: body(Scope(scope.state, scope.after, {name: of(scope) for name, of in given}))
+            case Operator(sign):
+                return operation(sign, operands)
+        raise TypeError(f"unknown expression {expression!r}")
+
+    def _apply(self, function: Function, operands: tuple[Compiled, ...], is_after: bool) -> Compiled:
+        name = function.name
+        if function.kind is Kind.CONSTANT:
+            constant = self.universe.constants[name]
+            return lambda scope: constant(*[of(scope) for of in operands])
+        default = self.default(function)
+        if is_after:
+            return lambda scope: scope.after[name].get(tuple([of(scope) for of in operands]), default)
+        return lambda scope: scope.state[name].get(tuple([of(scope) for of in operands]), default)
+
+    def _for_all(self, claim: ForAll) -> Compiled:
+        """Nest one loop per variable, and skip the inner loops as soon as a premise is false."""
+        premises, conclusion = premises_of(claim.body)
+        names = [variable.name for variable in claim.variables]
+        domains = [self.universe.domain(variable.sort) for variable in claim.variables]
+        stages = [[self.compiled(premise) for premise in stage] for stage in staged(premises, names)]
+        concludes = self.compiled(conclusion)
+
+        def holds(scope: Scope, position: int) -> bool:
+            if not all(premise(scope) for premise in stages[position]):
+                return True
+            if position == len(names):
+                return bool(concludes(scope))
+            for value in domains[position]:
+                scope.bindings[names[position]] = value
+                if not holds(scope, position + 1):
+                    return False
+            return True
+
+        return lambda scope: holds(scope._replace(bindings=dict(scope.bindings)), 0)
+
+
+def operation(sign: Sign, operands: Sequence[Compiled]) -> Compiled:
+    """Return an operator applied to compiled operands. Logical operators evaluate only what decides, as in Python."""
+    match sign, operands:
+        case "if", (condition, then, otherwise):
+            return lambda scope: (then if condition(scope) else otherwise)(scope)
+        case "and", _:
+            return lambda scope: all(operand(scope) for operand in operands)
+        case "or", _:
+            return lambda scope: any(operand(scope) for operand in operands)
+        case "not", (operand,):
+            return lambda scope: not operand(scope)
+        case "implies", (premise, conclusion):
+            return lambda scope: not premise(scope) or conclusion(scope)
+    (left, right), compute = operands, BINARY[sign]
+    return lambda scope: compute(left(scope), right(scope))
+
+
+def premises_of(body: Expression) -> tuple[tuple[Expression, ...], Expression]:
+    """Split a formula into its premises and its conclusion."""
+    match body:
+        case Operator("implies", (Operator("and", premises), conclusion)):
+            return premises, conclusion
+        case Operator("implies", (premise, conclusion)):
+            return (premise,), conclusion
+    return (), body
+
+
+def staged(premises: Sequence[Expression], names: Sequence[str]) -> list[list[Expression]]:
+    """Group premises by the number of leading variables that must be bound to evaluate them."""
+    stages: list[list[Expression]] = [[] for _ in range(len(names) + 1)]
+    for premise in premises:
+        used = free_variables(premise)
+        stages[max((position for position, name in enumerate(names, 1) if name in used), default=0)].append(premise)
+    return stages

@@ -1,0 +1,468 @@
+"""The specification language: typed first-order formulas as Python values.
+
+A formula is built once, then evaluated on finite states (`raftspec.logic.evaluator`), given to a solver, or printed.
+Python operators build formulas: `a == b`, `a <= b`, `a + 1`, `~a`. Formulas have no truth value, so `and`, `or`, `not`
+and chains such as `a < b < c` raise an error: write `all_of`, `any_of` and `~`.
+
+All state is in functions: TLA+'s log[n][i] is `log[n, i]` here. PERSISTENT, VOLATILE and MESSAGE functions are the
+state of the system; GHOST functions are history variables for the proof; CONSTANT functions never change. An action has
+guards, and assignments to the functions that it changes.
+"""
+
+import enum
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field, replace
+from typing import Literal, NoReturn, TypeGuard
+
+
+class SpecificationError(Exception):
+    """An ill-formed formula. The message names the wrong part and the expected form."""
+
+
+@dataclass(frozen=True)
+class Sort:
+    """The type of a term: integers, or elements that can only be compared for equality."""
+
+    name: str
+    is_number: bool = False
+
+
+BOOLEAN = Sort("Boolean")
+NUMBER = Sort("Number", is_number=True)
+"""The sort of literals, compatible with every numeric sort."""
+
+
+class Expression:
+    """A term or a formula. The module's docstring lists the operators."""
+
+    def __eq__(self, other: object) -> "Operator":  # type: ignore[override]
+        return Operator("=", (self, lifted(other)))
+
+    def __ne__(self, other: object) -> "Operator":  # type: ignore[override]
+        return ~(self == other)
+
+    __hash__ = object.__hash__
+
+    def __le__(self, other: object) -> "Operator":
+        return Operator("<=", (self, lifted(other)))
+
+    def __lt__(self, other: object) -> "Operator":
+        return Operator("<", (self, lifted(other)))
+
+    def __ge__(self, other: object) -> "Operator":
+        return lifted(other) <= self
+
+    def __gt__(self, other: object) -> "Operator":
+        return lifted(other) < self
+
+    def __add__(self, other: object) -> "Operator":
+        return Operator("+", (self, lifted(other)))
+
+    def __invert__(self) -> "Operator":
+        return Operator("not", (self,))
+
+    def __bool__(self) -> NoReturn:
+        raise SpecificationError(
+            "a formula has no truth value in Python: write all_of(...), any_of(...) and ~ for and, or, not, "
+            "and two comparisons instead of a chain"
+        )
+
+
+def lifted(value: object) -> Expression:
+    """Convert a Python number or truth value to an expression; return expressions unchanged."""
+    if isinstance(value, Expression):
+        return value
+    if isinstance(value, bool | int):
+        return Constant(value)
+    raise SpecificationError(f"{value!r} is not an expression")
+
+
+def require_sort(what: str, expression: Expression, expected: Sort) -> None:
+    """Raise SpecificationError unless the expression has the expected sort."""
+    sort = sort_of(expression)
+    if sort != expected and not (NUMBER in (sort, expected) and sort.is_number and expected.is_number):
+        raise SpecificationError(f"{what} must be of sort {expected.name}, not {sort.name}")
+
+
+# Terms
+
+
+@dataclass(frozen=True, eq=False)
+class Variable(Expression):
+    """A parameter or a quantified variable, identified by its name."""
+
+    name: str
+    sort: Sort
+
+
+@dataclass(frozen=True, eq=False)
+class Constant(Expression):
+    """A number or a truth value."""
+
+    value: bool | int
+
+
+TRUE, FALSE = Constant(True), Constant(False)
+
+
+class Kind(enum.Enum):
+    """The role of a function."""
+
+    PERSISTENT = "persistent"
+    """Server state that survives a crash. The first argument is the server."""
+    VOLATILE = "volatile"
+    """Server state that is lost in a crash. The first argument is the server."""
+    MESSAGE = "message"
+    """Sent messages. They are never removed: a lost message is one that no server handles."""
+    GHOST = "ghost"
+    """A history variable for the proof. Guards and the other functions do not depend on it."""
+    CONSTANT = "constant"
+    """The same in all states."""
+
+
+@dataclass(frozen=True)
+class Function:
+    """A state function or a constant one. `initially`: its value at the start, None for any."""
+
+    name: str
+    arguments: tuple[Sort, ...]
+    result: Sort
+    kind: Kind
+    meaning: str
+    initially: bool | int | None = None
+
+    def __getitem__(self, arguments: "Arguments") -> "Apply":
+        return Apply(self, lifted_arguments(arguments))
+
+    @property
+    def is_of_server(self) -> bool:
+        return self.kind in (Kind.PERSISTENT, Kind.VOLATILE)
+
+    @property
+    def after(self) -> "After":
+        return After(self)
+
+
+Arguments = Expression | int | tuple[Expression | int, ...]
+
+
+def lifted_arguments(arguments: Arguments) -> tuple[Expression, ...]:
+    return tuple(map(lifted, arguments if isinstance(arguments, tuple) else (arguments,)))
+
+
+@dataclass(frozen=True)
+class After:
+    """A function after a step: `f.after[x]` is TLA+'s f'[x]."""
+
+    function: Function
+
+    def __getitem__(self, arguments: Arguments) -> "Apply":
+        return Apply(self.function, lifted_arguments(arguments), is_after=True)
+
+
+@dataclass(frozen=True, eq=False)
+class Apply(Expression):
+    """A function's value before or after a step; its arguments are evaluated before the step."""
+
+    function: Function
+    operands: tuple[Expression, ...]
+    is_after: bool = False
+
+    def __post_init__(self) -> None:
+        name, wanted = self.function.name, self.function.arguments
+        if len(wanted) != len(self.operands):
+            raise SpecificationError(f"{name} takes {len(wanted)} arguments, not {len(self.operands)}")
+        for position, (sort, argument) in enumerate(zip(wanted, self.operands, strict=True), 1):
+            require_sort(f"argument {position} of {name}", argument, sort)
+
+    def becomes(self, value: Expression | bool | int, where: Expression = TRUE) -> "Assignment":
+        """Return the assignment of a value at these arguments: see `Assignment`."""
+        return Assignment(self.function, self.operands, lifted(value), where)
+
+
+@dataclass(frozen=True)
+class Definition:
+    """A named expression with parameters."""
+
+    name: str
+    parameters: tuple[Variable, ...]
+    body: Expression
+    meaning: str
+
+    def __call__(self, *arguments: Expression | int) -> "Call":
+        return Call(self, tuple(map(lifted, arguments)))
+
+
+@dataclass(frozen=True, eq=False)
+class Call(Expression):
+    """A definition applied to arguments."""
+
+    definition: Definition
+    operands: tuple[Expression, ...]
+
+    def __post_init__(self) -> None:
+        for parameter, argument in zip(self.definition.parameters, self.operands, strict=True):
+            require_sort(f"{parameter.name} of {self.definition.name}", argument, parameter.sort)
+
+
+# Operators
+
+Sign = Literal["+", "if", "=", "<=", "<", "not", "and", "or", "implies"]
+
+
+@dataclass(frozen=True, eq=False)
+class Operator(Expression):
+    """An operator with its operands. "if" has a condition and two values, "and" and "or" any number of formulas."""
+
+    sign: Sign
+    operands: tuple[Expression, ...]
+
+    def __post_init__(self) -> None:
+        match self.sign, self.operands:
+            case "=" | "<=" | "<", (left, right):
+                require_sort(f"the right side of {self.sign}", right, sort_of(left))
+                if self.sign != "=":
+                    require_sort(f"the left side of {self.sign}", left, NUMBER)
+            case "not" | "and" | "or" | "implies", formulas:
+                for position, formula in enumerate(formulas, 1):
+                    require_sort(f"operand {position} of {self.sign}", formula, BOOLEAN)
+
+
+def if_else(condition: Expression, then: Expression | int, otherwise: Expression | int) -> Operator:
+    """Return `then` if the condition is true, else `otherwise`."""
+    return Operator("if", (condition, lifted(then), lifted(otherwise)))
+
+
+def all_of(*formulas: Expression) -> Operator:
+    return Operator("and", formulas)
+
+
+def any_of(*formulas: Expression) -> Operator:
+    return Operator("or", formulas)
+
+
+def implies(premise: Expression, conclusion: Expression) -> Operator:
+    return Operator("implies", (premise, conclusion))
+
+
+Pattern = tuple[Expression, ...]
+
+
+@dataclass(frozen=True, eq=False)
+class ForAll(Expression):
+    """A universally quantified formula. `patterns` are the solver's instantiation triggers."""
+
+    variables: tuple[Variable, ...]
+    body: Expression
+    patterns: tuple[Pattern, ...] = ()
+
+    def __post_init__(self) -> None:
+        require_sort("the body of for_all", self.body, BOOLEAN)
+
+
+def for_all(variables: Iterable[Variable], body: Expression, *patterns: Iterable[Expression]) -> ForAll:
+    return ForAll(tuple(variables), body, tuple(map(tuple, patterns)))
+
+
+def sort_of(expression: Expression) -> Sort:
+    """Return the sort of an expression."""
+    match expression:
+        case Variable(sort=sort):
+            return sort
+        case Constant(value=value):
+            return BOOLEAN if isinstance(value, bool) else NUMBER
+        case Apply(function=function):
+            return function.result
+        case Call(definition=definition):
+            return sort_of(definition.body)
+        case Operator("+", (one, other)) | Operator("if", (_, one, other)):
+            return sort_of(other) if sort_of(one) == NUMBER else sort_of(one)
+        case _:
+            return BOOLEAN
+
+
+def operands_of(expression: Expression) -> tuple[Expression, ...]:
+    """Return the direct subexpressions."""
+    match expression:
+        case Apply(operands=operands) | Call(operands=operands) | Operator(operands=operands):
+            return operands
+        case ForAll(body=body):
+            return (body,)
+        case _:
+            return ()
+
+
+# Actions, properties, the whole
+
+
+@dataclass(frozen=True, eq=False)
+class Assignment:
+    """The assignment f[arguments] := value, if `where` is true.
+
+    Variables that are not parameters of the action range over all values. Value, arguments and `where` are evaluated
+    before the step.
+    """
+
+    function: Function
+    arguments: tuple[Expression, ...]
+    value: Expression
+    where: Expression = TRUE
+
+    def __post_init__(self) -> None:
+        require_sort(f"what {self.function.name} becomes", self.value, self.function.result)
+        require_sort("where", self.where, BOOLEAN)
+
+
+@dataclass(frozen=True, eq=False)
+class Action:
+    """A transition: if all guards are true, all assignments may be made at once.
+
+    `meaning` is one sentence and `source` the section of the paper. The keys of `guard` describe the guards.
+    """
+
+    name: str
+    meaning: str
+    source: str
+    parameters: tuple[Variable, ...]
+    guard: Mapping[str, Expression]
+    update: tuple[Assignment, ...]
+
+    def __post_init__(self) -> None:
+        changed = [assignment.function.name for assignment in self.update]
+        if len(set(changed)) != len(changed):
+            raise SpecificationError(f"action {self.name} changes a function twice: {', '.join(changed)}")
+
+    def is_everywhere(self, argument: Expression) -> TypeGuard[Variable]:
+        """Return whether an argument of an assignment ranges over all values."""
+        return isinstance(argument, Variable) and argument.name not in {p.name for p in self.parameters}
+
+
+@dataclass(frozen=True)
+class Claim:
+    """A named formula with its meaning in one sentence and its source."""
+
+    name: str
+    formula: Expression
+    meaning: str
+    source: str = ""
+
+
+def claim(
+    name: str,
+    meaning: str,
+    variables: Iterable[Variable],
+    body: Expression,
+    *patterns: Iterable[Expression],
+    source: str = "",
+) -> Claim:
+    """Return the claim that a formula is true of all values of these variables."""
+    return Claim(name, for_all(variables, body, *patterns), meaning, source)
+
+
+@dataclass(frozen=True)
+class Derivation:
+    """A claim that follows from other claims about the same state, by induction if there is a `measure`.
+
+    The measure consists of natural numbers. To prove the claim for some values of its variables, it may be used for all
+    values with a smaller measure: the first number that differs decides. `steps` are proved first, in this order.
+    """
+
+    claim: Claim
+    measure: tuple[Expression, ...] = ()
+    steps: tuple[Claim, ...] = ()
+
+    @property
+    def name(self) -> str:
+        return self.claim.name
+
+    def parts(self) -> tuple[ForAll, Expression, Expression]:
+        """Return the claim's formula, its premise and its conclusion.
+
+        Raises SpecificationError unless it has the form for_all(..., implies(...)).
+        """
+        match self.claim.formula:
+            case ForAll(body=Operator("implies", (premise, conclusion))) as formula:
+                return formula, premise, conclusion
+        raise SpecificationError(f"{self.name} is derived, so it must have the form for_all(..., implies(...))")
+
+    def smaller_cases(self) -> ForAll:
+        """Return the claim for all values with a smaller measure: the induction hypothesis."""
+        formula, premise, conclusion = self.parts()
+        free = free_variables(formula).values()
+        smaller = [Variable(f"smaller_{variable.name}", variable.sort) for variable in formula.variables]
+
+        def renamed(expression: Expression) -> Expression:
+            return Definition("", (*formula.variables, *free), expression, "")(*smaller, *free)
+
+        is_smaller: Expression = FALSE
+        for number in reversed(self.measure):
+            is_smaller = any_of(renamed(number) < number, all_of(renamed(number) == number, is_smaller))
+        patterns = [map(renamed, pattern) for pattern in formula.patterns]
+        return for_all(smaller, implies(all_of(is_smaller, renamed(premise)), renamed(conclusion)), *patterns)
+
+
+Lemma = Claim | Derivation
+
+
+@dataclass(frozen=True)
+class Specification:
+    """A system and its claimed properties.
+
+    `safety` lists the properties that users rely on. They follow from `invariants`, which every action preserves, and
+    from `derived` claims, which follow from the invariants. `steps` are claims about two consecutive states. `lemmas`
+    are intermediate claims by action name; each is proved from the invariants, the guard and the lemmas before it.
+    """
+
+    functions: tuple[Function, ...]
+    axioms: tuple[Claim, ...]
+    actions: tuple[Action, ...]
+    safety: tuple[Claim, ...]
+    invariants: tuple[Claim, ...]
+    steps: tuple[Claim, ...]
+    lemmas: Mapping[str, tuple[Lemma, ...]] = field(default_factory=dict)
+    derived: tuple[Derivation, ...] = ()
+
+    def action(self, name: str) -> Action:
+        """Return the action with this name. Raises SpecificationError if there is none."""
+        for action in self.actions:
+            if action.name == name:
+                return action
+        raise SpecificationError(f"there is no action {name!r}; there are: {', '.join(a.name for a in self.actions)}")
+
+    def with_action(self, changed: Action) -> "Specification":
+        """Return the specification with the action of the same name replaced."""
+        self.action(changed.name)
+        return replace(self, actions=tuple(changed if a.name == changed.name else a for a in self.actions))
+
+    @property
+    def state(self) -> tuple[Function, ...]:
+        """The functions that actions may change."""
+        return tuple(function for function in self.functions if function.kind is not Kind.CONSTANT)
+
+
+def parts(expression: Expression) -> Iterator[Expression]:
+    """Yield all subexpressions, definitions expanded, without patterns; each after its own parts."""
+    for operand in operands_of(expression):
+        yield from parts(operand)
+    if isinstance(expression, Call):
+        yield from parts(expression.definition.body)
+    yield expression
+
+
+def functions_in(expression: Expression) -> set[Function]:
+    """Return all functions that the expression depends on."""
+    return {part.function for part in parts(expression) if isinstance(part, Apply)}
+
+
+def definitions_in(expression: Expression) -> Iterable[Definition]:
+    """Return the definitions used in an expression, each after those that it uses."""
+    return {part.definition.name: part.definition for part in parts(expression) if isinstance(part, Call)}.values()
+
+
+def free_variables(expression: Expression) -> Mapping[str, Variable]:
+    """Return the free variables by name, without those inside definitions."""
+    if isinstance(expression, Variable):
+        return {expression.name: expression}
+    free = {name: found for operand in operands_of(expression) for name, found in free_variables(operand).items()}
+    bound = {variable.name for variable in expression.variables} if isinstance(expression, ForAll) else set()
+    return {name: variable for name, variable in free.items() if name not in bound}

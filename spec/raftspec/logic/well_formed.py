@@ -1,0 +1,123 @@
+"""Well-formedness checks for specifications. Proofs assume them and do not verify them."""
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+
+from raftspec.logic.language import *
+
+
+def faults(specification: Specification) -> tuple[str, ...]:
+    """Return descriptions of all well-formedness errors.
+
+    Names must be unique: a second action or claim with the same name might never be checked. Claims must have no free
+    variables, which would be captured where the claim is proved. Guards and assignments to real state must not read
+    ghost functions. Axioms must not depend on the state.
+    """
+    return (
+        *name_faults(specification),
+        *(fault for action in specification.actions for fault in action_faults(action)),
+        *claim_faults(specification),
+    )
+
+
+def name_faults(specification: Specification) -> Iterator[str]:
+    derived = [derivation.claim for derivation in specification.derived]
+    claims = (*specification.axioms, *specification.invariants, *derived, *specification.safety, *specification.steps)
+    named: dict[str, Iterable[str]] = {
+        "functions": [function.name for function in specification.functions],
+        "actions": [action.name for action in specification.actions],
+        "claims": [claim.name for claim in claims],
+        **{f"lemmas of {name}": [lemma.name for lemma in lemmas] for name, lemmas in specification.lemmas.items()},
+    }
+    for what, names in named.items():
+        for name, count in Counter(names).items():
+            if count > 1:
+                yield f"{count} {what} are named {name!r}"
+    for name in specification.lemmas.keys() - {action.name for action in specification.actions}:
+        yield f"there are lemmas of {name}, which is not an action"
+
+
+def action_faults(action: Action) -> Iterator[str]:
+    parameters = {parameter.name for parameter in action.parameters}
+    if len(parameters) < len(action.parameters):
+        yield f"{action.name} has two parameters of the same name"
+    for name, guard in action.guard.items():
+        yield from expression_faults(f"guard {name!r} of {action.name}", guard, parameters, may_read_ghosts=False)
+    for assignment in action.update:
+        yield from assignment_faults(action, assignment, parameters)
+
+
+def assignment_faults(action: Action, assignment: Assignment, parameters: set[str]) -> Iterator[str]:
+    function = assignment.function
+    what = f"{action.name}'s assignment to {function.name}"
+    if function.kind is Kind.CONSTANT:
+        yield f"{what} changes a constant"
+    everywhere = [a.name for a in assignment.arguments if action.is_everywhere(a)]
+    if len(set(everywhere)) < len(everywhere):
+        yield f"{what} has the same variable twice: use two variables, and a condition that they are equal"
+    known = parameters | set(everywhere)
+    for expression in (*assignment.arguments, assignment.value, assignment.where):
+        yield from expression_faults(what, expression, known, may_read_ghosts=function.kind is Kind.GHOST)
+
+
+def claim_faults(specification: Specification) -> Iterator[str]:
+    for axiom in specification.axioms:
+        if any(function.kind is not Kind.CONSTANT for function in functions_in(axiom.formula)):
+            yield f"axiom {axiom.name!r} depends on the state: state it as an invariant, and prove it"
+    for claim in (*specification.axioms, *specification.invariants, *specification.safety):
+        yield from expression_faults(f"claim {claim.name!r}", claim.formula, set())
+    for claim in specification.steps:
+        yield from expression_faults(f"claim {claim.name!r}", claim.formula, set(), may_speak_of_after=True)
+    for derivation in specification.derived:
+        yield from derivation_faults(f"claim {derivation.name!r}", derivation, set())
+    for action in specification.actions:
+        yield from lemma_faults(action, specification.lemmas.get(action.name, ()))
+
+
+def lemma_faults(action: Action, lemmas: Sequence[Lemma]) -> Iterator[str]:
+    """Yield errors for the lemmas of an action.
+
+    A derivation is proved of a state in which nothing changes. So neither it nor a lemma before it, which it may use,
+    may refer to the state after the action.
+    """
+    parameters = {parameter.name for parameter in action.parameters}
+    last_derivation = max((at for at, lemma in enumerate(lemmas) if isinstance(lemma, Derivation)), default=-1)
+    for position, lemma in enumerate(lemmas):
+        what = f"lemma {lemma.name!r} of {action.name}"
+        if isinstance(lemma, Derivation):
+            yield from derivation_faults(what, lemma, parameters)
+        else:
+            may_speak_of_after = position > last_derivation
+            yield from expression_faults(what, lemma.formula, parameters, may_speak_of_after=may_speak_of_after)
+
+
+def derivation_faults(what: str, derivation: Derivation, parameters: set[str]) -> Iterator[str]:
+    """Yield errors for a claim that is derived, its measure, and the steps of its proof."""
+    yield from expression_faults(what, derivation.claim.formula, parameters)
+    variables = {variable.name for variable in derivation.parts()[0].variables}
+    for name in sorted(variables & parameters):
+        yield f"{what}: the variable {name} is also a parameter of the action"
+    for expression in (*derivation.measure, *(step.formula for step in derivation.steps)):
+        yield from expression_faults(what, expression, parameters | variables)
+
+
+def expression_faults(
+    what: str,
+    expression: Expression,
+    known: set[str],
+    *,
+    may_read_ghosts: bool = True,
+    may_speak_of_after: bool = False,
+) -> Iterator[str]:
+    """Yield errors for unbound variables, forbidden ghost functions and forbidden after-states."""
+    for name in sorted(free_variables(expression).keys() - known):
+        yield f"{what}: the variable {name} is not bound"
+    ghosts = {function.name for function in functions_in(expression) if function.kind is Kind.GHOST}
+    if ghosts and not may_read_ghosts:
+        yield f"{what} reads {', '.join(sorted(ghosts))}, a history variable of the proof"
+    if not may_speak_of_after and any(isinstance(part, Apply) and part.is_after for part in parts(expression)):
+        yield f"{what} refers to the state after a step"
+    for definition in definitions_in(expression):
+        unknown = free_variables(definition.body).keys() - {parameter.name for parameter in definition.parameters}
+        for name in sorted(unknown):
+            yield f"definition {definition.name}: the variable {name} is not bound"

@@ -1,0 +1,107 @@
+"""Commands have the same results in one process, in many, and on Ray, also if processes are killed."""
+
+import json
+import os
+import subprocess
+import sys
+import time
+from importlib.util import find_spec
+from pathlib import Path
+from random import Random
+from typing import Any
+
+import pytest
+
+from raftproof.cli import main
+from raftproof.tasks import LocalTasks, call
+
+PROGRAM = [sys.executable, "-m", "raftproof"]
+CHECK = ["check", "--servers=2", "--entries=1", "--crashes=1"]
+NEEDS_RAY = pytest.mark.skipif(not find_spec("ray"), reason="the extra distributed is not installed")
+
+DYING = """
+import os
+from raftimpl.core.raft import Raft
+
+class Rules(Raft):
+    def step(self, state, input):
+        if state.commit_index == 2 and not os.path.exists(__file__ + ".killed"):
+            open(__file__ + ".killed", "w").close()
+            os.kill(os.getpid(), 9)
+        return super().step(state, input)
+"""
+
+
+def result(*arguments: str, folder: Path | None = None) -> Any:
+    def without_measurements(fields: dict[str, Any]) -> dict[str, Any]:
+        return {name: value for name, value in fields.items() if "second" not in name and "memory" not in name}
+
+    output = subprocess.run([*PROGRAM, *arguments, "--json=-"], cwd=folder, stdout=subprocess.PIPE, check=False).stdout
+    return json.loads(output, object_hook=without_measurements)
+
+
+@pytest.mark.thorough(but=["cells"])
+@pytest.mark.parametrize("option", ["--cells=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
+def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
+    (tmp_path / "dying.py").write_text(DYING)
+    divided, whole = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path), result(*CHECK)
+    assert (tmp_path / "dying.py.killed").exists()
+    assert divided["verdict"] == "vacuous", "it is complete, but no step differs from Raft's"
+    assert (divided["cells"], divided["local_tuples"]) == (2, whole["local_tuples"])
+
+
+@pytest.mark.thorough
+def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
+    (tmp_path / "inner").mkdir()
+    (tmp_path / "own.py").write_text("from inner.chosen import Rules")
+    for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
+        text = f"from raftproof.raft.rules import variant_named\nRules = variant_named({name!r})"
+        (tmp_path / "inner" / "chosen.py").write_text(text)
+        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cells", folder=tmp_path)["verdict"] == verdict
+
+
+def test_a_worker_refuses_other_code() -> None:
+    assert "another version" in str(call(lambda: "old", "new", abs, 1)[1])
+
+
+def test_a_worker_that_always_dies_has_no_result() -> None:
+    assert list(LocalTasks(1).completed(os._exit, [9], 1)) == [(9, None)]
+
+
+@pytest.mark.thorough
+def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: Path) -> None:
+    check, random = [*CHECK, "--crashes=2", "--cells=18"], Random()
+    for _ in range(5):
+        with subprocess.Popen([*PROGRAM, *check, f"--checkpoint={tmp_path}"], stderr=subprocess.PIPE) as process:
+            any(b": complete" in line for line in process.stderr)
+            time.sleep(random.random() / 2)
+            process.kill()
+            process.stderr.read()  # it ends only when the workers have ended too
+    assert len(list(tmp_path.iterdir())) >= 5
+    assert result(*check, f"--checkpoint={tmp_path}") == result(*check)
+
+
+COMMANDS = {
+    "counterexample": "check --mutant=never-persist-vote --terms=1 --entries=0 --crashes=1",
+    "simulate": "simulate --seed=1 --steps=200 --walks=6",
+    "simulate a mutant": "simulate --seed=1 --steps=200 --walks=60 --mutant=truncate-always",
+    "torture": "torture --simulated --seed=1 --runs=3",
+    "lockstep": "judge lockstep --rules=raftimpl.core.raft:Raft --seed=1 --seeds=3 --steps=200",
+    "mutants": "mutants half-rounded-down forget-log",
+    "prove": "prove raft",
+}
+
+
+@NEEDS_RAY
+@pytest.mark.thorough
+@pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
+def test_ray_changes_no_result(command: str) -> None:
+    assert result(*command.split(), "--ray=local:2") == result(*command.split())
+
+
+@pytest.mark.parametrize(
+    "option", ["--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--cells=0", "--checkpoint=/dev/null"]
+)
+def test_invalid_options(option: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([*CHECK, option]) == 2
+    assert option.partition("=")[0] in capsys.readouterr().err

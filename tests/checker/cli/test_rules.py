@@ -1,0 +1,67 @@
+"""--rules: the commands use a subclass of Raft from the current folder."""
+
+import shlex
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.checker.cli.test_cli import run
+
+Capture = pytest.CaptureFixture[str]
+
+MODULE = """
+from raftimpl.core.raft import Raft
+
+class Alone(Raft):
+    def quorum(self, voters):
+        return 1
+
+class Same(Raft):
+    pass
+"""
+SMALL = "--terms 1 --entries 0 --crashes 0"
+
+
+@pytest.fixture(autouse=True)
+def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    (tmp_path / "mine.py").write_text(MODULE)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    yield
+    sys.modules.pop("mine", None)
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        f"check {SMALL}",
+        "simulate --seed 1 --walks 1 --steps 100",
+        "failures --max-servers 2",
+        "judge lockstep --seed 1 --steps 400",
+        pytest.param("mutants vote-only-once", marks=pytest.mark.thorough),
+        pytest.param("torture --simulated --seed 1 --runs 1 --keep kept", marks=pytest.mark.thorough),
+    ],
+)
+def test_the_rules_decide_the_verdict(command: str, capsys: Capture) -> None:
+    for rules, expected in (("mine:Same", 0), ("mine:Alone", 1)):
+        code, out, _ = run([*command.split(), "--rules", rules], capsys)
+        assert code == (4 if (command.split()[0], rules) == ("check", "mine:Same") else expected)
+        assert rules in out
+
+
+@pytest.mark.parametrize("variant", ["--rules mine:Alone", "--rules mine:Same --mutant half-rounded-down"])
+def test_a_saved_counterexample_runs_own_code_only_on_request(variant: str, capsys: Capture) -> None:
+    _, out, _ = run(f"check {SMALL} {variant} --save found".split(), capsys)
+    replay = shlex.split(out.split("To repeat it: raftproof ")[1])
+    del sys.modules["mine"]
+    code, _, err = run(replay[:2], capsys)
+    assert (code, "give --rules mine:" in err, "mine" in sys.modules) == (2, True, False)
+    assert run(replay, capsys)[0] == 1
+
+
+@pytest.mark.parametrize("rules", ["", "mine", "mine.py:Same", "other:Same", "mine:Other", "os:path", ".mine:Same"])
+def test_invalid_rules_get_one_line(rules: str, capsys: Capture) -> None:
+    code, out, err = run(["check", "--rules", rules], capsys)
+    assert (code, out, err.count("\n"), "--rules" in err) == (2, "", 1, True)

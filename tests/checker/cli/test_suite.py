@@ -1,0 +1,212 @@
+"""`raftproof check` without bounds: the suite, its coverage, and its verdicts on rules that it does not know."""
+
+import json
+import re
+import shlex
+import sys
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftproof.raft import MUTANTS
+from raftproof.raft.suite import SUITE
+from tests.checker.cli.test_cli import run
+
+Capture = pytest.CaptureFixture[str]
+
+MODULE = """
+from msgspec.structs import replace
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import *
+
+class Renamed(Raft):
+    def quorum(self, voters):
+        return voters // 2 + 1
+
+class BrokenFromSevenServers(Raft):
+    def quorum(self, voters):
+        return 1 if voters >= 7 else super().quorum(voters)
+
+class OnlyServerZeroVotesTwice(Raft):
+    def has_vote_for(self, state, candidate):
+        return state.id == 0 or super().has_vote_for(state, candidate)
+
+class ServerZeroVotesOnlyOnce(Raft):
+    def has_vote_for(self, state, candidate):
+        return state.voted_for is None if state.id == 0 else super().has_vote_for(state, candidate)
+
+class RoundIsNone(Raft):
+    def with_followers(self, leader, id_count):
+        return replace(super().with_followers(leader, id_count), read_round=None)
+
+class SendsNothing(Raft):
+    def send_append_or_snapshot(self, leader, follower):
+        return Send(follower, None)
+
+class Loops(Raft):
+    def become_leader(self, state):
+        while True:
+            pass
+
+class AlsoChangesSnapshots(ServerZeroVotesOnlyOnce):
+    def installs_snapshot(self, state, snapshot):
+        return True
+
+class NeedsThree(Raft):
+    def __init__(self, servers, *arguments, **options):
+        assert servers >= 3
+        super().__init__(servers, *arguments, **options)
+"""
+SMALL = "--servers 2 --terms 1 --entries 0 --crashes 0"
+
+
+@pytest.fixture(autouse=True)
+def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
+    (tmp_path / "theirs.py").write_text(MODULE)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(sys, "path", list(sys.path))
+    yield
+    sys.modules.pop("theirs", None)
+
+
+@pytest.fixture
+def short_suite(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.cli.suite.SUITE", SUITE[:2])
+
+
+def checked(options: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
+    code, out, _ = run(["check", *shlex.split(options), "--json", "-"], capsys)
+    return code, json.loads(out)
+
+
+def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(capsys: Capture) -> None:
+    code, document = checked("", capsys)
+    assert (code, document["verdict"], document["complete"]) == (0, "holds", True)
+    verdicts = {each["name"]: each["result"]["verdict"] for each in document["explorations"]}
+    assert verdicts == {part.name: "holds" for part in SUITE}
+    coverage = document["coverage"]
+    assert coverage["gaps"] == []
+    assert coverage["statements_run"] == coverage["statements"] > 250
+
+
+@pytest.mark.thorough(but=["followers-apply-garbage", "stickiness-blocks-transfer"])
+@pytest.mark.parametrize("name", MUTANTS)
+def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
+    variant = MUTANTS[name].variant
+    code, document = checked(f"--rules raftproof.raft.mutants:{variant.__name__}", capsys)
+    assert (code, document["verdict"]) == ((1, "violated") if MUTANTS[name].violates else (0, "holds"))
+
+
+@pytest.mark.usefixtures("short_suite")
+def test_each_exploration_gets_a_line_before_the_verdict(capsys: Capture) -> None:
+    code, out, _ = run(["check"], capsys)
+    lines, verdict = out.split("\n\n")
+    assert code == 0
+    assert all(f"✓ {part.name} " in lines for part in SUITE[:2])
+    assert verdict.startswith("HOLDS")
+    assert "handle_install_snapshot" in verdict, "these explorations never run it"
+
+
+@pytest.mark.usefixtures("short_suite")
+def test_a_counterexample_of_the_suite_replays(capsys: Capture) -> None:
+    code, out, _ = run(["check", "--rules", "theirs:OnlyServerZeroVotesTwice", "--save", "found"], capsys)
+    assert (code, "✗ elections" in out) == (1, True)
+    assert run(shlex.split(out.split("To repeat it: raftproof ")[1]), capsys)[0] == 1
+
+
+@pytest.mark.usefixtures("short_suite")
+@pytest.mark.parametrize(
+    ("options", "code", "verdict"),
+    [
+        ("--rules theirs:Renamed", 4, "vacuous"),
+        (f"--rules theirs:BrokenFromSevenServers {SMALL}", 4, "vacuous"),
+        (f"--mutant read-without-confirming {SMALL}", 4, "vacuous"),
+        ("--rules theirs:ServerZeroVotesOnlyOnce", 0, "holds"),  # it differs in only one exploration, without symmetry
+        ("--max-states 300", 3, "inconclusive"),
+    ],
+)
+def test_holds_needs_a_difference_and_complete_explorations(
+    options: str, code: int, verdict: str, capsys: Capture
+) -> None:
+    found_code, document = checked(options, capsys)
+    assert (found_code, document["verdict"]) == (code, verdict)
+
+
+@pytest.mark.parametrize(
+    ("rules", "text"),
+    [("RoundIsNone", "invalid ServerState: Expected `int`, got"), ("SendsNothing", "invalid Send")],
+)
+def test_a_result_of_the_wrong_type_is_a_violation_with_its_path(rules: str, text: str, capsys: Capture) -> None:
+    code, out, _ = run(f"check {SMALL} --rules theirs:{rules}".split(), capsys)
+    assert (code, text in out) == (1, True), out
+
+
+def test_changed_code_that_never_ran_gets_a_warning(capsys: Capture) -> None:
+    _, document = checked(f"{SMALL} --rules theirs:AlsoChangesSnapshots", capsys)
+    assert document["verdict"] == "holds"
+    assert "AlsoChangesSnapshots.installs_snapshot" in document["warning"]
+
+
+def test_the_limit_of_time_ends_a_rule_that_never_returns(capsys: Capture) -> None:
+    code, document = checked("--rules theirs:Loops --max-seconds 2", capsys)
+    assert (code, document["limit"]) == (3, "max_seconds=2")
+
+
+def test_rules_that_refuse_a_cluster_get_one_line(capsys: Capture) -> None:
+    code, _, err = run(["check", "--rules", "theirs:NeedsThree"], capsys)
+    assert (code, "cannot create NeedsThree for --servers 1" in err.splitlines()[-1]) == (2, True)
+
+
+@pytest.mark.parametrize("rule", ["is_read_confirmed", "handle_request_pre_vote", "handle_compact", "may_take_over"])
+def test_the_suggested_options_reach_a_rule_that_never_ran(rule: str, capsys: Capture) -> None:
+    def missing(options: str) -> dict[str, str]:
+        gaps = checked(f"{SMALL} {options}", capsys)[1]["coverage"]["gaps"]
+        return {gap["rule"]: gap["options"] for gap in gaps if gap["is_whole_rule"]}
+
+    assert rule not in missing(missing("")[rule])
+
+
+def test_the_list_has_a_command_for_each_exploration(capsys: Capture) -> None:
+    _, out, _ = run(["check", "--list"], capsys)
+    commands = [line for line in out.splitlines() if not line.startswith("#")]
+    assert len(commands) == len(SUITE)
+    _, document = checked(commands[0].removeprefix("raftproof check"), capsys)
+    assert document["bounds"] == SUITE[0].bounds.to_dict()
+
+
+GAPS = """
+from msgspec.structs import replace
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import *
+
+class OnlyVoterConfirmsAtOnce(Raft):
+    def is_read_confirmed(self, state, read):
+        return len(self.configuration(state).voters) == 1 or super().is_read_confirmed(state, read)
+
+class DeposedLeaderAnswers(Raft):
+    def handle_check_quorum(self, state):
+        after, outputs = super().handle_check_quorum(state)
+        own = [read for read in state.pending_reads if read.origin == state.id]
+        return Step(after, (*outputs, *(ReadReady(read.request_id) for read in own)))
+
+class SnapshotReleasesReads(Raft):
+    def restored(self, state, snapshot):
+        reads = tuple(replace(read, read_index=0) for read in state.confirmed_reads)
+        return replace(super().restored(state, snapshot), confirmed_reads=reads)
+
+class LargeEntryIsNeverSent(Raft):
+    def entries_from(self, log, next_index, limit):
+        term, entries = super().entries_from(log, next_index, limit)
+        return term, () if entries and len(entries[0].command or b"") > self.max_append_bytes else entries
+"""
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", re.findall(r"class (\w+)", GAPS))
+def test_the_suite_finds_bugs_that_need_a_combination_of_events(name: str, capsys: Capture) -> None:
+    Path("theirs.py").write_text(GAPS)
+    assert checked(f"--rules theirs:{name}", capsys)[1]["verdict"] == "violated"

@@ -1,0 +1,76 @@
+"""The program where the extra `server` is not installed."""
+
+import subprocess
+import sys
+
+from raftproof.cli.main import COMMANDS
+from raftproof.version import __version__
+
+PROGRAM = """
+import sys
+
+EXTRA = {"sortedcontainers", "h11", "hpack", "structlog", "prometheus_client", "google", "yaml", "wsproto"}
+
+class Missing:
+    def find_spec(self, name, path=None, target=None):
+        if name.split(".")[0] in EXTRA:
+            raise ModuleNotFoundError(f"No module named {name!r}", name=name)
+
+sys.meta_path.insert(0, Missing())
+from raftproof.cli.main import main
+codes = [main(command.split()) for command in sys.argv[1:]]
+print(*sorted(name.removeprefix("raftproof.cli.") for name in sys.modules if name.startswith("raftproof.cli.")))
+sys.exit(codes[0] if len(set(codes)) == 1 else f"different exit codes: {codes}")
+"""
+"""Runs commands without what the extra installs, then tells which modules of the command line were loaded."""
+
+
+def run(*commands: str) -> subprocess.CompletedProcess[str]:
+    return subprocess.run([sys.executable, "-c", PROGRAM, *commands], capture_output=True, text=True, check=False)
+
+
+def test_help_lists_all_commands() -> None:
+    done = run("--help")
+    assert (done.returncode, done.stderr) == (0, "")
+    listed = [line.split()[0] for line in done.stdout.partition("Commands:")[2].splitlines() if line.startswith("  ")]
+    assert set(COMMANDS) <= set(listed)
+
+
+def test_the_version_loads_no_command() -> None:
+    done = run("--version", "--version check", "--version torture")
+    assert (done.returncode, done.stderr) == (0, "")
+    *versions, loaded = done.stdout.splitlines()
+    assert versions == [f"raftproof {__version__}"] * 3
+    assert loaded.split() == ["exits", "main"]
+
+
+def test_a_mistyped_command_is_one_line() -> None:
+    done = run("chekc")
+    assert done.returncode == 2
+    assert done.stderr.startswith("raftproof: No such command 'chekc'.")
+    assert done.stderr.count("\n") == 1
+
+
+def test_what_needs_the_extra_says_how_to_install_it() -> None:
+    done = run("torture", "torture --simulated", "serve", "cluster", "snapshot status backup.db")
+    assert done.returncode == 2
+    errors = done.stderr.splitlines()
+    assert len(errors) == 5
+    for error in errors:
+        assert error.startswith("raftproof: a running server needs ")
+        assert error.endswith(", which is not installed: pip install 'raftproof[server]'")
+
+
+def test_help_of_a_command_needs_no_extra() -> None:
+    done = run("torture --help", "serve --help", "cluster --help")
+    assert (done.returncode, done.stderr) == (0, "")
+    usages = [line.split()[2] for line in done.stdout.splitlines() if line.startswith("Usage: raftproof ")]
+    assert usages == ["torture", "serve", "cluster"]
+
+
+def test_a_command_is_loaded_alone() -> None:
+    done = run("spec")
+    assert done.returncode == 0
+    loaded = done.stdout.splitlines()[-1].split()
+    assert "spec" in loaded
+    assert not set(COMMANDS) & set(loaded) - {"spec"}

@@ -1,0 +1,91 @@
+"""`--allow` in lockstep: it waives one condition, and the search for harm goes on."""
+
+from collections.abc import Mapping
+from itertools import count
+from typing import Any
+
+import pytest
+
+from raftproof.cli.judge import judge_seeds
+from raftproof.conformance import Judgement, judge_lockstep
+from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_peer
+from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.judgement import Difference, Rejection
+from raftproof.model import ModelError
+from raftproof.raft import MUTANTS
+from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
+
+
+def mutant(name: str) -> ReferencePeer:
+    return ReferencePeer(MUTANTS[name].variant, name)
+
+
+def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
+    peer = [*COMMAND, "--mutant", "commit-old-terms"]
+    judgement = judge_lockstep(peer, steps=400, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
+    assert judgement.answer == "differs"
+    assert "seed 1: unsafe: commit-of-old-terms; no promise broken" in str(judgement).splitlines()[0]
+
+
+def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:
+    plan = LockstepPlan(steps=200, seed=2, allow=("no-up-to-date-check",))
+    rejection = judge_peer(mutant("vote-for-whoever-asks-first"), plan).rejection
+    assert rejection is not None
+    assert "of a search that began with the differences" in rejection.where
+
+
+def test_a_harmless_difference_is_accepted_after_the_search() -> None:
+    judgement = judge_peer(mutant("match-goes-back"), LockstepPlan(steps=800, seed=1, allow=("HandleAcknowledgement",)))
+    assert judgement.is_accepted, str(judgement)
+    assert "search for a broken promise" in judgement.details
+    assert "unsafe" not in str(judgement)
+
+
+def skipping_terms(after_runs: int = 0) -> Changed:
+    """Return a peer whose servers only skip terms. After some runs, they also keep a vote that they never gave."""
+    runs, terms = count(1), count(2, 2)
+    run = 0
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        nonlocal run
+        if request["do"] == "begin":
+            run = next(runs)
+            return ask(request)
+        vote = "9" if 0 < after_runs < run else None
+        state = {"term": next(terms), "vote": vote, "role": "follower", "commit": 0, "last": 0}
+        steps = [{"server": request["server"], "event": "other", "state": state}]
+        return {"steps": steps} if request["do"] == "timeout" else {"unsupported": "only timeouts"}
+
+    return Changed(change)
+
+
+def test_an_allowed_difference_does_not_excuse_a_peer_that_does_nothing() -> None:
+    judgement = judge_peer(skipping_terms(), LockstepPlan(steps=200, seed=1, allow=("skip-terms",)))
+    assert judgement.answer == "undecided", str(judgement)
+
+
+def test_a_difference_that_only_the_search_meets_counts() -> None:
+    peer = skipping_terms(after_runs=1)
+    plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
+    assert [difference.condition for difference in judge_peer(peer, plan).unsafe] == ["UpdateTerm.vote"]
+
+
+def test_a_search_without_time_is_incomplete() -> None:
+    peer = skipping_terms()
+    plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
+    search = HarmSearch(peer, plan, drive(peer, plan))
+    assert search.broken_run(is_over=lambda: True) is None
+    assert search.why.startswith("time limit reached")
+
+
+def test_an_unknown_name_is_refused_before_the_peer_starts() -> None:
+    with pytest.raises(ModelError, match="invalid --allow 'Timeouts'"):
+        judge_lockstep("no-such-program", allow=["Timeouts"])
+
+
+def test_of_several_seeds_the_unsafe_one_is_reported() -> None:
+    def judge(seed: int, **_: Any) -> Judgement:
+        difference = Difference(Rejection("", "", "", ""), f"of seed {seed}", is_unsafe=seed == 2)
+        return Judgement("", 1, "steps", "", differences=(difference,))
+
+    assert judge_seeds(judge, 1, 3, None, None, None).unsafe

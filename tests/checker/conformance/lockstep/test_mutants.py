@@ -1,0 +1,105 @@
+"""Every known bug that shows in steps is found by driving the implementation that has it; nothing else is."""
+
+from dataclasses import replace
+
+import pytest
+
+from raftproof.conformance.lockstep.api import LockstepOutcome, LockstepPlan, drive, judge_peer
+from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.run import LockstepRun
+from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
+from raftproof.raft import MUTANTS
+from raftproof.raft.mutants import PROGRESS
+from tests.checker.conformance.lockstep.mutants import FOUND, Found
+from tests.checker.conformance.lockstep.peers import lying
+from tests.conftest import ROOT
+from tests.peers.faulty import FAULTS
+
+HARMLESS = [name for name, mutant in MUTANTS.items() if mutant.violates is None]
+NOT_EXERCISED = [
+    name
+    for name, mutant in MUTANTS.items()
+    if mutant.refused and (mutant.bounds.compactions or mutant.bounds.quorum_timeouts or mutant.bounds.pre_vote)
+]
+"""Nothing in the protocol asks a server to compact its log or to step aside, or says that it hears a leader."""
+
+UNSEEN = ["count-learners"]
+"""Not found with seed 1, but with others."""
+
+INVISIBLE = [name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", PROGRESS) and name not in FOUND]
+STUCK = [name for name, mutant in MUTANTS.items() if mutant.invisible == PROGRESS]
+"""They break no safety property."""
+
+
+def plan_for(found: Found) -> LockstepPlan:
+    return LockstepPlan(servers=found.servers, spares=found.spares, steps=2_000, seed=1, strict=True)
+
+
+def driven(name: str, plan: LockstepPlan) -> LockstepOutcome:
+    return drive(ReferencePeer(MUTANTS[name].variant, name), plan)
+
+
+def test_every_mutant_is_found_or_invisible_or_harmless_or_says_why_it_is_none_of_these() -> None:
+    assert sorted([*FOUND, *INVISIBLE, *HARMLESS, *NOT_EXERCISED, *UNSEEN, *STUCK]) == sorted(MUTANTS)
+
+
+@pytest.mark.thorough(but=["half-rounded-down", "compare-index-only", "forget-log"])
+@pytest.mark.parametrize("name", FOUND)
+def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> None:
+    found, plan = FOUND[name], plan_for(FOUND[name])
+    outcome = driven(name, plan)
+    assert outcome.last is not None
+    assert outcome.last.rejection is not None
+    assert (outcome.last.rejection.rule, outcome.requests) == (found.rule, found.requests)
+
+    def begin() -> LockstepRun:
+        return plan.begin(ReferencePeer(MUTANTS[name].variant, name), outcome.last.seed)
+
+    run = ScheduleShrinker(begin, found.rule, LockstepPlan().shorten_requests).shrink(outcome.last.events)
+    assert run is not None
+    assert run.rejection is not None
+    assert (run.rejection.rule, len(run.events)) == (found.rule, found.shortest)
+    again = replay(begin, run.events)
+    assert (again.rejection, again.trace, again.events) == (run.rejection, run.trace, run.events)
+    for position in range(len(run.events)):
+        fewer = replay(begin, [*run.events[:position], *run.events[position + 1 :]])
+        assert fewer.rejection is None or fewer.rejection.rule != found.rule, f"event {position + 1} is not needed"
+    correct = replay(lambda: plan.begin(ReferencePeer(), outcome.last.seed), run.events)
+    assert correct.rejection is None
+
+
+@pytest.mark.thorough(but=["half-rounded-down", "members-from-file"])
+@pytest.mark.parametrize("name", FOUND)
+def test_a_harmful_mutant_breaks_a_promise_or_differs(name: str) -> None:
+    plan = replace(plan_for(FOUND[name]), strict=False)
+    judgement = judge_peer(ReferencePeer(MUTANTS[name].variant, name), plan)
+    assert judgement.answer == ("reject" if FOUND[name].promise else "differs"), str(judgement)
+    assert judgement.rejection is None or judgement.rejection.rule == FOUND[name].promise
+    assert "schedule" in judgement.details
+
+
+@pytest.mark.thorough(but=["drop-vote", "raise-commit", "lose-entry-on-restart"])
+@pytest.mark.parametrize("fault", [fault for fault in FAULTS if fault != "double-vote"])
+def test_a_lying_peer_is_found(fault: str) -> None:
+    """Without "double-vote": it changes responses that the reference does not send."""
+    judgement = judge_peer(lying(fault), LockstepPlan(seed=1, runs=20))
+    assert judgement.answer == ("differs" if fault in ("raise-match", "wrong-term") else "reject"), str(judgement)
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("name", [*INVISIBLE, *HARMLESS])
+def test_what_is_harmless_or_invisible_to_the_specification_is_accepted(name: str) -> None:
+    judgement = judge_peer(ReferencePeer(MUTANTS[name].variant, name), LockstepPlan(seed=1))
+    assert judgement.is_accepted, str(judgement)
+
+
+def test_the_document_has_the_table() -> None:
+    text = (ROOT / "docs/guides/lockstep.md").read_text(encoding="utf-8")
+    for name, found in FOUND.items():
+        assert (
+            f"| `{name}` | {found.rule} | {found.requests} | {found.shortest} | {found.promise or 'none'} |" in text
+        ), name
+    for name in INVISIBLE:
+        assert f"| `{name}` | not seen: {MUTANTS[name].invisible} |" in text, name
+    for name in NOT_EXERCISED:
+        assert f"| `{name}` | not exercised | | | | |" in text, name

@@ -1,0 +1,69 @@
+"""Reports show the real fields and counts, and both they and the runs have a bounded length."""
+
+from collections.abc import Mapping
+from itertools import count
+from typing import Any
+
+from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer, schedule_in_words
+from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.run import recovers
+from raftproof.conformance.lockstep.schedules import schedule_of
+from raftproof.refinement import steps as msg
+from tests.checker.conformance.lockstep.peers import Ask, Changed, lying
+
+
+def test_messages_have_no_invented_fields() -> None:
+    link: dict[str, Any] = {"sender": "1", "to": "2", "term": 1}
+    for message, fields in (
+        (msg.RequestVote(0, 0, **link), "last_index 0, last_term 0"),
+        (msg.PreVoteResponse(False, **link), "granted False"),
+        (msg.RequestVoteResponse(True, 3, 1, **link), "granted True, commit 3, commit_term 1"),
+        (msg.AppendEntriesResponse(False, **link), "success False"),
+        (msg.AppendEntriesResponse(True, **link), "success True, index 0"),
+        (msg.Heartbeat(**link), "commit 0"),
+    ):
+        assert f"(term 1, {fields})" in str(message)
+
+
+def test_a_long_schedule_is_cut_in_the_report_only() -> None:
+    run = LockstepPlan().begin(lying("forget-term"), 1)
+    for _ in range(98):
+        run.execute_at("timeout", "1")
+    run.execute_at("crash", "1")
+    run.execute_at("restart", "1")
+    names = [name.strip() for name in schedule_in_words(run, "lead to this")]
+    assert names == ["schedule", *map(str, range(1, 11)), "11 to 70", *map(str, range(71, 101))]
+    assert len(schedule_of(run).events) == 100
+
+
+def test_the_report_has_the_requested_number_of_requests() -> None:
+    asked = []
+    peer = Changed(lambda request, ask: asked.append(request["do"]) or ask(request))
+    requests = judge_peer(peer, LockstepPlan(steps=301, runs=2)).details["requests"]
+    assert requests == f"301 in 2 runs, and {len(asked) - asked.count('begin') - 301} more to recover"
+
+
+def test_a_rejection_names_the_last_line_of_its_schedule() -> None:
+    judgement = judge_peer(lying("forget-term"), LockstepPlan(seed=1))
+    assert judgement.details["schedule"].startswith("3 requests")
+    assert "; request 3 of the shortest schedule" in str(judgement)
+
+
+def test_endless_messages_end_the_recovery() -> None:
+    ids, state = count(), {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+
+    def chatter(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] == "begin":
+            return ask(request)
+        server = request.get("server", "1")
+        message = {"type": "Other", "id": next(ids), "from": server, "to": "1", "term": 0}
+        return {"steps": [{"server": server, "event": "other", "state": state, "sends": [message]}]}
+
+    run = LockstepPlan().begin(Changed(chatter), 1)
+    assert recovers(run) is False
+    assert 1_200 <= run.requests < 1_400
+
+
+def test_the_time_limit_ends_the_recovery() -> None:
+    run = LockstepPlan().begin(ReferencePeer(), 1)
+    assert recovers(run, is_over=lambda: run.requests > 0) is None

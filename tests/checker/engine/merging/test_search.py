@@ -1,0 +1,155 @@
+"""Merged states contain all reachable states, and unreachable ones never decide a verdict."""
+
+import sys
+from dataclasses import replace
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from raftproof import Deliver, ModelError, Network, Progress, Property, Send, Step, System, always, explore, sometimes
+from raftproof.budget import Limits
+from raftproof.engine import GlobalState
+from raftproof.engine.covering.search import CoveringSearch
+from raftproof.engine.merging.search import MergingSearch
+from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
+from tests.conftest import cases
+from tests.support.models import tables
+
+summaries = st.sampled_from(
+    [
+        lambda before, state: state,
+        lambda before, state: state.at % 2,
+        lambda before, state: 0,
+        lambda before, state: max(before or 0, state.at),
+        lambda before, state: state.at == state.pid,  # not symmetric
+    ]
+)
+systems = st.builds(replace, tables.systems(), summarize=summaries)
+
+
+def combinations(search: CoveringSearch | MergingSearch) -> set[GlobalState]:
+    search.run()
+    assert search.visited_all
+    return {
+        search.symmetry.state(GlobalState(processes, frozenset(), ghost), names)
+        for processes, ghost in set(search.configurations())
+        for names in search.symmetry.permutations
+    }
+
+
+@settings(max_examples=cases(400))
+@given(systems, st.booleans())
+def test_every_reachable_combination_is_in_a_merged_state(system: System, symmetry: bool) -> None:
+    merged = combinations(MergingSearch(system, [], Limits(), symmetry=symmetry))
+    assert merged >= combinations(CoveringSearch(system, [], Limits()))
+
+
+@settings(max_examples=cases(400))
+@given(systems, tables.properties(), st.booleans())
+def test_verdicts_are_those_of_covering_mode(system: System, properties: list[Property], symmetry: bool) -> None:
+    merging, covering = (explore(system, properties, mode=mode, symmetry=symmetry) for mode in ("merging", "covering"))
+    assert merging.verdict == covering.verdict
+    assert [p.status for p in merging.properties] == [p.status for p in covering.properties]
+
+
+@pytest.mark.thorough(but=["2/2/0/0/0+"])
+@pytest.mark.parametrize(
+    "bounds",
+    [
+        Bounds(servers=2, entries=0, changes=1, spares=1),
+        Bounds(entries=0, changes=1, spares=1),
+        Bounds(servers=2, crashes=1, compactions=1),
+        Bounds(),
+    ],
+    ids=Bounds.in_short,
+)
+def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
+    system = raft_system(bounds)
+    merged = combinations(MergingSearch(system, raft_properties(bounds), Limits()))
+    assert merged >= combinations(CoveringSearch(system, [], Limits()))
+
+
+@pytest.mark.thorough(but=["count-old-votes", "match-goes-back", "append-behind-snapshot"])
+@pytest.mark.parametrize(
+    "name", [name for name, mutant in MUTANTS.items() if mutant.violates not in (None, "Availability", "Progress")]
+)
+def test_no_harmful_mutant_holds(name: str) -> None:
+    mutant = MUTANTS[name]
+    claims = [claim for claim in safety(mutant.bounds) if claim.name == mutant.violates]
+    search = MergingSearch(raft_system(mutant.bounds, mutant.variant), claims, Limits())
+    search.run()
+    assert not search.visited_all
+    assert str(search.undecided).endswith("may be violated")
+
+
+class Coin:
+    """Sends itself heads or tails, never both, and collects the messages. Merged, it gets both."""
+
+    def initial(self, pid: int) -> None:
+        return None
+
+    def inputs(self, state: Any) -> list[str]:
+        return ["heads", "tails"] if state is None else []
+
+    def step(self, state: Any, input: Any) -> Step | None:
+        if isinstance(input, Deliver):
+            return None if state is None else Step(state | {input.message})
+        return Step(frozenset(), (Send(0, input),))
+
+
+COIN = System([Coin()], summarize=lambda before, state: 0)
+
+
+@pytest.mark.parametrize(
+    ("checked", "verdict", "note"),
+    [
+        (always("p", lambda state: len(state or ()) < 3), "holds", ""),
+        (always("p", lambda state: len(state or ()) < 2), "holds", "'p' may be violated"),
+        (always("p", lambda state: len(state or ()) < 1), "violated", "'p' may be violated"),
+        (always("p", lambda state: [True, True][len(state or ())]), "holds", "'p' raised IndexError"),
+        (sometimes("p", lambda state: len(state or ()) == 1), "holds", ""),
+        (sometimes("p", lambda state: len(state or ()) == 2), "vacuous", "'p' may be unreachable"),
+        (sometimes("p", lambda state: len(state or ()) == 3), "vacuous", ""),
+    ],
+)
+def test_unreachable_states_decide_nothing(checked: Property, verdict: str, note: str) -> None:
+    reports: list[Progress] = []
+    result = explore(COIN, [checked], mode="merging", progress=reports.append)
+    assert (result.verdict, result.mode) == (verdict, "covering" if note else "merging")
+    assert note in "".join(report.note for report in reports)
+
+
+class EndlessCoin(Coin):
+    def step(self, state: Any, input: Any) -> Step | None:
+        return Step(state | {len(state)}) if len(state or ()) > 1 else super().step(state, input)
+
+
+def test_endless_unreachable_states_are_left_to_covering_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(sys.modules[MergingSearch.__module__], "MAX_SET_SIZE", 100)
+    result = explore(replace(COIN, processes=[EndlessCoin()]), [], mode="merging")
+    assert (result.verdict, result.mode) == ("holds", "covering")
+
+
+class Counter:
+    def initial(self, pid: int) -> int:
+        return 0
+
+    def inputs(self, state: int) -> list[str]:
+        return ["count"]
+
+    def step(self, state: int, input: str) -> Step:
+        return Step(state + 1)
+
+
+@pytest.mark.parametrize("limit", [{"max_states": 1_000}, {"max_seconds": 0.01}])
+def test_a_merged_state_that_grows_without_end_reaches_the_limits(limit: dict[str, Any]) -> None:
+    result = explore(replace(COIN, processes=[Counter()]), [], mode="merging", **limit)
+    assert (result.verdict, result.complete) == ("inconclusive", False)
+
+
+@pytest.mark.parametrize("change", [{"summarize": None}, {"network": Network.ORDERED}])
+def test_other_systems_are_refused(change: dict[str, Any]) -> None:
+    with pytest.raises(ModelError, match="merging mode needs"):
+        explore(replace(COIN, **change), [], mode="merging")

@@ -1,0 +1,170 @@
+"""A search in cells has the result of the undivided one, for any memory, interruption and damaged checkpoint."""
+
+import errno
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from raftproof import FORBID, Property, Result, Step, System, explore
+from raftproof.budget import Limits
+from raftproof.engine.covering.search import CoveringSearch
+from raftproof.engine.partitions import Cell, Division
+from raftproof.raft import MUTANTS, Bounds, raft_properties
+from raftproof.raft.partitions import RaftCheck
+from raftproof.raft.rules import code_of
+from raftproof.tasks import Tasks
+from tests.conftest import cases
+from tests.support.models import tables
+
+MEMORY = Limits(max_memory=1 << 40)
+
+
+def summary(result: Result) -> tuple[Any, ...]:
+    if result.counterexample:
+        return result.verdict, result.counterexample.length
+    return result.verdict, result.local_tuples, [checked.status for checked in result.properties]
+
+
+class ParityBudget(tables.NoticingBudget):
+    """A cell fixes whether each use of the input i0 is in an even state."""
+
+    def __init__(self, cell: Cell) -> None:
+        super().__init__(2, 2)
+        self.cell = cell
+
+    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
+        noticed = super().notice(pid, before, input, step)
+        return noticed and (noticed, before.at % 2)
+
+    def update(self, ghost: Any, notice: Any) -> Any:
+        is_other = notice[0][0] == "used" and self.cell[ghost[0] : ghost[0] + 1] == (1 - notice[1],)
+        return FORBID if is_other else super().update(ghost, notice[0])
+
+
+@dataclass
+class RandomCheck:
+    system: System
+    properties: list[Property]
+    mode: Any
+    name = str
+
+    def parts(self, cell: Cell) -> list[Cell]:
+        return [(*cell, parity) for parity in (0, 1) if len(cell) < 2]
+
+    def explore(self, cell: Cell, **options: Any) -> Result:
+        return explore(replace(self.system, scenario=ParityBudget(cell)), self.properties, mode=self.mode, **options)
+
+
+@dataclass
+class FaultyTasks(Tasks):
+    """`fault` returns the limit at which a task stops, or "lost"; it may raise."""
+
+    fault: Callable[[Any], str | None] = lambda _: None
+    width: int = 2
+    explored: list[Cell] = field(default_factory=list)
+
+    def completed(self, function: Any, items: Any, width: int) -> Any:
+        for task in items:
+            limit, result = self.fault(task), function(task)
+            self.explored.append(task.cell)
+            stopped = replace(
+                result, verdict="inconclusive", complete=False, limit=limit, counterexample=None, states=9
+            )
+            yield task, None if limit == "lost" else stopped if limit else result
+
+
+def too_large(*cells: Cell) -> FaultyTasks:
+    return FaultyTasks(lambda task: "max_memory" if task.cell in cells else None)
+
+
+@settings(max_examples=cases(300))
+@given(tables.systems(), tables.properties(), st.sampled_from(["exact", "covering"]))
+def test_random_systems(system: System, properties: list[Property], mode: str) -> None:
+    problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "exact" else 3]), properties, mode)
+    system.processes[0].processes = len(problem.system.processes)
+    whole = problem.explore(())
+    assert summary(Division(problem, Tasks(), Limits()).run(4)) == summary(whole)
+    compared = 1 if mode == "covering" and whole.counterexample else None  # it does not promise the shortest
+    assert summary(Division(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
+
+
+def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "covering") -> RaftCheck:
+    return RaftCheck(bounds, variant, tuple(p.name for p in raft_properties(bounds)), mode, True, code_of(variant))
+
+
+BOUNDS = {
+    "crashes": Bounds(servers=2, entries=1, crashes=1),
+    "forwarding": Bounds(servers=2, entries=2, forwarding=True),
+    "torn": Bounds(servers=2, entries=0, crashes=2, torn_steps=True),
+    "changes": Bounds(servers=1, entries=0, crashes=1, changes=2, spares=1),
+    "three": Bounds(servers=3, entries=1),
+}
+
+
+@pytest.mark.thorough(but=["crashes"])
+@pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
+def test_the_cells_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None:
+    def combinations(cell: Cell) -> set[Any]:
+        search = CoveringSearch(problem.system(cell), [], Limits(), symmetry=False)
+        search.run()
+        return set(search.configurations())
+
+    problem, tasks = check_of(bounds), FaultyTasks()
+    assert summary(Division(problem, tasks, Limits()).run(100)) == summary(problem.explore(()))
+    whole, parts = combinations(()), list(map(combinations, tasks.explored))
+    assert set().union(*parts) == whole
+    assert max(map(len, parts)) < len(whole)
+
+
+@pytest.mark.thorough(but=["persist"])
+@pytest.mark.parametrize("mode", ["exact", "covering"])
+@pytest.mark.parametrize("name", ["never-persist-vote", "vote-for-whoever-asks-first", "forget-log"])
+def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
+    bounds = replace(MUTANTS[name].bounds, crashes=1)
+    problem = replace(check_of(bounds, name, mode), properties=(MUTANTS[name].violates,))
+    assert summary(Division(problem, too_large(()), MEMORY).run()) == summary(problem.explore(()))
+
+
+SMALL = check_of(Bounds(servers=1, entries=1, crashes=1))
+
+
+@pytest.mark.parametrize("limit", ["max_states=1", "max_memory", "lost"])
+def test_one_unfinished_cell_is_no_holds(limit: str) -> None:
+    result = Division(SMALL, FaultyTasks(lambda task: limit if task.cell == (2, 1) else None), MEMORY).run(6)
+    assert (result.verdict, result.complete, result.properties[0].status) == ("inconclusive", False, "unknown")
+
+
+def test_a_cell_that_cannot_be_divided_gets_all_memory() -> None:
+    tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else "max_memory")
+    assert Division(SMALL, tasks, MEMORY).run(2).complete
+
+
+def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def explored_again(problem: RaftCheck = SMALL) -> int:
+        tasks = FaultyTasks()
+        assert summary(Division(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.explore(()))
+        return len(tasks.explored)
+
+    def full(*_: Any) -> None:
+        raise OSError(errno.ENOSPC, "No space left on device")
+
+    def fault(task: Any) -> None:
+        monkeypatch.undo()
+        if task.cell == (1, 0):
+            monkeypatch.setattr("os.fsync", full)
+        if task.cell == (1, 2):
+            raise KeyboardInterrupt
+
+    notes: list[str] = []
+    result = Division(SMALL, FaultyTasks(fault), MEMORY, tmp_path, notes.append).run(6)
+    assert (result.verdict, result.limit, "No space left" in notes[0]) == ("inconclusive", "interrupted", True)
+    assert [explored_again(), explored_again()] == [4, 0]
+    cut, copied, other, *_ = tmp_path.iterdir()
+    cut.write_bytes(cut.read_bytes()[:-1])
+    copied.write_bytes(other.read_bytes())
+    assert [explored_again(), explored_again(replace(SMALL, symmetry=False))] == [2, 6]

@@ -1,0 +1,83 @@
+"""Minimal executions of mutants that break a safety property, or at least an invariant."""
+
+from collections.abc import Callable, Sequence
+
+from raftproof.prove.safety.executions import GuardError, Run
+from raftspec.logic import Claim, Specification, SpecificationError
+from raftspec.logic.evaluator import Concrete, Members, cluster
+from raftspec.proof import RAFT
+from tests.checker.prove.safety.controls.changing import Mutant
+from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
+from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script
+
+
+def in_universe(specification: Specification, script: Script, configurations: Sequence[Members] = ()) -> Concrete:
+    """Return a specification in the universe of a script, by default with the script's configurations."""
+    universe = cluster(
+        script.servers,
+        terms=6,
+        indexes=3,
+        messages=6,
+        values=2,
+        configurations=configurations or script.configurations,
+        when_appended=script.when_appended,
+    )
+    return Concrete(specification, universe)
+
+
+def performed(script: Script, concrete: Concrete) -> Cluster:
+    """Run a script. Raises GuardError if the specification disables one of its actions."""
+    run = Cluster(concrete, {**concrete.initial(), **script.initial})
+    script.moves(run)
+    return run
+
+
+def promises(specification: Specification) -> tuple[Claim, ...]:
+    """Return the properties that users rely on, about states and about steps."""
+    return specification.safety + specification.steps
+
+
+def shortened(run: Run, is_kept: Callable[[Run], bool]) -> Run:
+    """Remove steps from a run until no single step can be removed.
+
+    Each shorter run must be a valid execution for which `is_kept` is true.
+    """
+    position = len(run.steps) - 1
+    while position >= 0:
+        try:
+            shorter = Run(run.concrete, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
+        except (GuardError, SpecificationError):
+            shorter = None
+        if shorter is not None and is_kept(shorter):
+            run, position = shorter, len(shorter.steps)
+        position -= 1
+    return run
+
+
+def counterexample(mutant: Mutant) -> Run | None:
+    """Return a minimal execution of a mutant that breaks its invariants, or None.
+
+    If the mutant violates a safety property, the last step does so.
+    """
+    script = SCRIPTS.get(mutant.name)
+    if script is None:
+        return None
+    concrete = in_universe(mutant.specification, script, mutant.configurations)
+    promise = [claim for claim in promises(RAFT) if claim.name == mutant.violates]
+    invariants = [claim for claim in RAFT.invariants if claim.name in mutant.breaks]
+
+    def is_kept(run: Run) -> bool:
+        return bool(broken(run, promise)) == bool(promise) and first_broken(run, invariants) is not None
+
+    scripted = performed(script, concrete)
+    return shortened(Run(concrete, scripted.initial, scripted.steps), is_kept)
+
+
+def first_broken(run: Run, claims: Sequence[Claim]) -> int | None:
+    """Return the number of steps until one of these claims is false, or None if all stay true."""
+    again = Run(run.concrete, run.initial)
+    for position, step in enumerate(run.steps, 1):
+        again.take(step)
+        if broken_by_last_step(again, claims):
+            return position
+    return None

@@ -1,0 +1,471 @@
+"""Every step of the implementation is a sequence of the specification's actions; steps that are none are refused."""
+
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import (
+    EMPTY_DISK,
+    AppendEntries,
+    ClientRequest,
+    Compact,
+    DurableState,
+    ElectionTimeout,
+    Entries,
+    Entry,
+    InstallSnapshot,
+    Log,
+    Receive,
+    RequestVote,
+    RequestVoteResponse,
+    ServerState,
+    durable,
+)
+from raftproof import Network, System, explore
+from raftproof.cli.mutants import explore_mutant, is_refused_as_expected
+from raftproof.model import DEFER, Deliver, ModelError, Property, Send, Step
+from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
+from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess
+from raftproof.raft.refinement import NAME, Refinement, refinement, refines, refused_at
+from raftproof.raft.system import Observer, relabel_raft
+from raftproof.refinement.actions import ACTIONS, WITHOUT_GHOSTS
+from raftspec.logic import Kind, functions_in
+from raftspec.proof import RAFT
+from tests.checker.raft.refinement_steps import (
+    ACK,
+    FOLLOWER,
+    LEADER,
+    NO_OP,
+    OF_TERM_2,
+    STEPS,
+    VOTE,
+    W1,
+    candidate,
+    follower,
+    from_1,
+    leader,
+    node,
+)
+from tests.conftest import cases
+from tests.impl.core import strategies as s
+
+
+@pytest.mark.parametrize("name", STEPS)
+def test_a_step_is_judged(name: str) -> None:
+    before, given_, after, sends, expected = STEPS[name]
+    step = Step(node(after), sends)
+    judge = Refinement(3)
+    assert judge.explanation(node(before), given_, step) == expected
+    assert judge.holds(node(before), given_, step) == (expected is None)
+
+
+# Torn steps
+
+RELIABLE = Bounds(terms=2, crashes=1, torn_steps=True, network=Network.ORDERED, lossy=False)
+"""Where messages are lost a torn step is a whole one whose messages are lost."""
+
+
+SNAPSHOT = InstallSnapshot(1, s.snapshot_of((NO_OP,), 1))
+"""Its entry is committed, even if the follower has the entry but does not know that it is committed."""
+
+
+class Torn(RaftProcess):
+    """A process of three servers that crashes within its next step; what it has sent by then arrives."""
+
+    def __init__(self, variant: type[Raft] = Raft) -> None:
+        super().__init__(variant(3), RELIABLE)
+
+    def after(self, server: ServerState, outputs: int, input: Any) -> tuple[Node, Step | None]:
+        before = Node(server, durable(server), crash_after=outputs)
+        return before, self.step(before, input)
+
+
+TORN: dict[str, tuple[ServerState, int, Any]] = {
+    "an election timeout, one request sent": (follower(), 2, ElectionTimeout()),
+    "an election timeout of which nobody knows": (follower(), 1, ElectionTimeout()),
+    "a vote that did not leave": (follower(), 1, from_1(RequestVote(1, 0, 0))),
+    "an election won, one message sent": (candidate(), 2, from_1(VOTE)),
+    "an election won of which nobody knows": (candidate(), 1, from_1(VOTE)),
+    "entries that a candidate writes": (candidate(), 1, from_1(AppendEntries(1, 0, 0, (NO_OP, W1), 1))),
+    "entries written": (follower(), 1, from_1(AppendEntries(2, 0, 0, (NO_OP, W1), 1))),
+    "a snapshot of a log that a candidate has": (candidate(log=(NO_OP,)), 1, from_1(SNAPSHOT)),
+    "a snapshot of a log that a follower has": (follower(1, (NO_OP, W1)), 1, from_1(SNAPSHOT)),
+    "a snapshot of more than a follower has": (follower(), 1, from_1(SNAPSHOT)),
+    "a request sent to one": (leader(1, (NO_OP,), (1, 0, 0)), 2, ClientRequest(b"w1")),
+    "an entry committed": (leader(1, (NO_OP,), (1, 0, 0)), 1, from_1(ACK)),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", TORN)
+def test_a_torn_step_is_what_somebody_may_have_noticed_and_a_restart(name: str) -> None:
+    server, outputs, given_ = TORN[name]
+    if server.role is LEADER:
+        server = replace(server, next_index=(0, 1, 1), acked_round=(0, 0, 0))
+    before, step = Torn().after(server, outputs, given_)
+    assert step is not None
+    assert Refinement(3).explanation(before, given_, step) is None
+    control = step._replace(state=node(replace(server, current_term=0, log=Log((OF_TERM_2,)))))
+    assert Refinement(3).refusal(before, given_, control) is not None
+
+
+LOST: dict[str, tuple[ServerState, int, Any, str]] = {
+    "a vote": (
+        follower(), 1, from_1(RequestVote(1, 0, 0)),
+        "Restart is refused: after UpdateTerm, HandleRequestVote, Restart the term is 1, but 0 is reported",
+    ),
+    "requests for votes": (
+        follower(), 1, ElectionTimeout(),
+        "Restart is refused: after Timeout, RequestVote, Restart the term is 1, but 0 is reported",
+    ),
+    "an acknowledgement": (
+        follower(1), 1, from_1(AppendEntries(1, 0, 0, (NO_OP,))),
+        "Restart is refused: after HandleAppendEntries, Restart the last index is 1, but 0 is reported",
+    ),
+    "an entry": (
+        leader(1, (NO_OP,), (1, 0, 0)), 1, ClientRequest(b"w1"),
+        "Restart is refused: after ClientRequest, AppendEntries, Restart the last index is 2, but 1 is reported",
+    ),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("name", LOST)
+def test_what_left_before_it_was_on_disk_is_refused(name: str) -> None:
+    server, outputs, given_, expected = LOST[name]
+    if server.role is LEADER:
+        server = replace(server, next_index=(0, 1, 1), acked_round=(0, 0, 0))
+    before, step = Torn(MUTANTS["send-before-persist"].variant).after(server, outputs, given_)
+    assert step is not None
+    assert Refinement(3).explanation(before, given_, step) == expected
+
+
+# The mutants
+
+
+@pytest.mark.thorough(but=["vote-for-whoever-asks-first", "commit-old-terms", "half-rounded-down"])
+@pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: mutant.name)
+def test_a_mutant_is_refused_at_the_action_that_it_names(mutant: Mutant) -> None:
+    refined = explore_mutant(mutant, NAME)
+    raises = mutant.name == "every-rejection-backs-up"  # at an index below 0
+    assert refined.verdict == ("violated" if mutant.refused or raises else "holds")
+    assert is_refused_as_expected(mutant, refined)
+    found = refined.counterexample
+    if found is not None and not raises:
+        assert refused_at(found) == mutant.refused
+        assert mutant.refused in (found.explanation or "")
+
+
+def test_every_harmful_mutant_is_refused_or_says_why_not() -> None:
+    for mutant in MUTANTS.values():
+        assert (mutant.refused is not None) + bool(mutant.invisible) == (mutant.violates is not None)
+        assert mutant.refused in {None, *ACTIONS}
+
+
+class AcknowledgesItsOwnLog(Raft):
+    def handle_append_entries(self, state: ServerState, leader: int, request: AppendEntries) -> core.Step:
+        after, outputs = super().handle_append_entries(state, leader, request)
+        return core.Step(after, tuple(self.changed(output, after.log.last_index) for output in outputs))
+
+    def changed(self, output: core.Output, index: int) -> core.Output:
+        match output:
+            case core.Send(message=core.AppendEntriesResponse(success=True) as response):
+                return replace(output, message=replace(response, index=index))
+        return output
+
+
+class AppendsTwice(Raft):
+    def merged_log(self, log: Log, prev_log_index: int, entries: Entries) -> Log:
+        return super().merged_log(log, prev_log_index, entries).extended(entries)
+
+
+class KeepsConflicts(Raft):
+    def merged_log(self, log: Log, prev_log_index: int, entries: Entries) -> Log:
+        return log.extended(entries[max(0, log.last_index - prev_log_index) :])
+
+
+class VotesForAll(Raft):
+    def has_vote_for(self, state: ServerState, candidate: int) -> bool:
+        return True
+
+
+class CommitsAlone(Raft):
+    def index_held_by_quorum(self, state: ServerState) -> int:
+        return state.log.last_index
+
+
+class AppendsForTheNextTerm(Raft):
+    def appended_log(self, state: ServerState, entry: Entry) -> Log:
+        return state.log.extended((replace(entry, term=entry.term + 1),))
+
+
+class RemembersCommits(Raft):
+    def start(self, server: int, disk: DurableState = EMPTY_DISK) -> ServerState:
+        return replace(super().start(server, disk), commit_index=disk.log.last_index)
+
+
+Change = Callable[[Node, Any, Step], Step]
+
+
+class Changed(RaftProcess):
+    """A server whose steps are changed after the fact."""
+
+    def __init__(self, bounds: Bounds, change: Change) -> None:
+        super().__init__(Raft(bounds.servers), bounds)
+        self.change = change
+
+    def step(self, node: Node, input: Any) -> Step | None:
+        step = super().step(node, input)
+        return step and self.change(node, input, step)
+
+
+def with_server(step: Step, **changes: Any) -> Step:
+    after: Any = step.state
+    server = replace(after.server, **changes)
+    return step._replace(state=Node(server, durable(server)))
+
+
+def votes_without_recording(before: Node, input: Any, step: Step) -> Step:
+    if any(isinstance(sent.message, RequestVoteResponse) for sent in step.sends):
+        return with_server(step, voted_for=before.server.voted_for)
+    return step
+
+
+def changed_appends(step: Step, change: Callable[[AppendEntries], AppendEntries]) -> Step:
+    sends = (Send(to, change(message) if isinstance(message, AppendEntries) else message) for to, message in step.sends)
+    return step._replace(sends=tuple(sends))
+
+
+def commits_too_much(before: Node, input: Any, step: Step) -> Step:
+    return changed_appends(step, lambda message: replace(message, leader_commit=message.leader_commit + 1))
+
+
+def sends_what_it_lacks(before: Node, input: Any, step: Step) -> Step:
+    return changed_appends(step, lambda m: replace(m, entries=(*m.entries, Entry(m.term, b"x"))))
+
+
+def leads_without_resetting(before: Node, input: Any, step: Step) -> Step:
+    after: Any = step.state
+    if after.server.role is LEADER and before.server.role is not LEADER:
+        return with_server(step, match_index=(1, 1, 1))
+    return step
+
+
+def forgets_its_vote(before: Node, input: Any, step: Step) -> Step:
+    after: Any = step.state
+    if isinstance(input, ElectionTimeout) and after.server.current_term == 2:
+        return with_server(step, voted_for=None)
+    return step
+
+
+BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
+    "acknowledges its own last index": (
+        AcknowledgesItsOwnLog, Bounds(terms=1, entries=1), "AcknowledgeCommitted",
+        'AcknowledgeCommitted is refused: the condition "it knows as much to be committed" is false',
+    ),
+    "appends entries twice": (
+        AppendsTwice, Bounds(terms=1, entries=0), "HandleAppendEntries",
+        "HandleAppendEntries is refused: after UpdateTerm, HandleAppendEntries the last index is 1, but 2 is "
+        "reported",
+    ),
+    "keeps what conflicts": (
+        KeepsConflicts, Bounds(terms=2, entries=0), "HandleAppendEntries",
+        "HandleAppendEntries is refused: after UpdateTerm, HandleAppendEntries the log is [1-1: term 2], but "
+        "[1-1: term 1] is reported",
+    ),
+    "votes for everybody": (
+        VotesForAll, Bounds(terms=1, entries=0), "HandleRequestVote",
+        'HandleRequestVote is refused: the condition "the server has not voted for another" is false',
+    ),
+    "commits alone": (
+        CommitsAlone, Bounds(terms=1, entries=0), "AdvanceCommitIndex",
+        'AdvanceCommitIndex is refused: the condition "a quorum of its configuration agrees" is false',
+    ),
+    "appends an entry of the next term": (
+        AppendsForTheNextTerm, Bounds(terms=1, entries=0), "ClientRequest",
+        'ClientRequest is refused: the condition "the entry is of its term" is false',
+    ),
+    "remembers what was committed": (
+        RemembersCommits, Bounds(terms=1, entries=0, crashes=1), "Restart",
+        'Restart is refused: the condition "the new commit index is at most the old one" is false',
+    ),
+    "votes without recording it": (
+        votes_without_recording, Bounds(terms=1, entries=0), "HandleRequestVote",
+        "HandleRequestVote is refused: after UpdateTerm, HandleRequestVote the vote is s0, but none is reported",
+    ),
+    "sends a commit index beyond its own": (
+        commits_too_much, Bounds(terms=1, entries=0), "AppendEntries",
+        'AppendEntries is refused: the condition "the index is at most its commit index" is false',
+    ),
+    "sends entries that it has not": (
+        sends_what_it_lacks, Bounds(terms=1, entries=0), "AppendEntries",
+        'AppendEntries is refused: the condition "the entries are a part of its log" is false',
+    ),
+    "leads without resetting match_index": (
+        leads_without_resetting, Bounds(terms=1, entries=0), "HandleAcknowledgement",
+        "HandleAcknowledgement is refused: match index 1 of s1, which has acknowledged 0",
+    ),
+    "forgets its vote for itself": (
+        forgets_its_vote, Bounds(terms=2, entries=0), "UpdateTerm",
+        'UpdateTerm is refused: the condition "some server has started an election in it" is false',
+    ),
+}  # fmt: skip
+"""More bugs, no table of known ones has them: rules, or steps changed after the fact."""
+
+
+def broken_system(change: type[Raft] | Change, bounds: Bounds) -> System:
+    if isinstance(change, type):
+        return raft_system(bounds, change)
+    processes = [Changed(bounds, change)] * bounds.servers
+    return System(processes, bounds.network, scenario=Observer(bounds), relabel=relabel_raft)
+
+
+@pytest.mark.parametrize("name", BROKEN)
+def test_more_bugs_are_refused(name: str) -> None:
+    change, bounds, action, text = BROKEN[name]
+    found = explore(broken_system(change, bounds), [refines(bounds.servers)]).counterexample
+    assert found is not None
+    assert (refused_at(found), found.explanation) == (action, text)
+
+
+# The implementation
+
+
+@pytest.mark.parametrize(
+    "bounds",
+    [
+        Bounds(servers=1, terms=2, entries=1, crashes=1, torn_steps=True, network=Network.UNORDERED),
+        Bounds(servers=2, terms=2, entries=1, crashes=1),
+        Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, network=Network.ORDERED, lossy=False),
+        Bounds(servers=2, terms=2, entries=0, crashes=1, torn_steps=True, network=Network.UNORDERED, lossy=False),
+        Bounds(
+            terms=1,
+            entries=0,
+            heartbeats=1,
+            compactions=1,
+            crashes=1,
+            torn_steps=True,
+            candidates={1: 0},
+            network=Network.UNORDERED,
+            lossy=False,
+        ),
+        Bounds(servers=2, terms=2, entries=1, reads=1, forwarding=True, network=Network.ORDERED),
+        Bounds(servers=2, terms=1, entries=2, forwarding=True, batch=1),
+        Bounds(servers=2, terms=2, entries=0, heartbeats=1, reads=1),
+        Bounds(servers=3, terms=1, entries=1, batch=1),
+        Bounds(servers=4, terms=1, entries=0),
+    ],
+    ids=lambda bounds: bounds.in_words()[:90],
+)
+def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) -> None:
+    result = explore(raft_system(bounds), [refines(bounds.servers)], mode="exact")
+    assert (result.verdict, result.complete) == ("holds", True)
+
+
+def test_torn_steps_are_among_them() -> None:
+    torn: list[Step] = []
+
+    def judged(before: Node, input: Any, step: Step) -> bool:
+        if before.crash_after is not None and not isinstance(input, Crash | CrashWithin):
+            torn.append(step)
+        return refinement(3).holds(before, input, step)
+
+    bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True, network=Network.ORDERED, lossy=False)
+    claim = Property(NAME, safety()[-1].kind, "step", judged)
+    assert explore(raft_system(bounds), [claim], mode="exact", max_states=20_000).counterexample is None
+    assert sum(bool(step.sends) for step in torn) > 10
+
+
+def model_input(given_: Any) -> Any:
+    return Deliver(given_.sender, given_.message) if isinstance(given_, Receive) else given_
+
+
+PROCESS = RaftProcess(s.CLUSTER, RELIABLE)
+JUDGE = Refinement(s.SERVERS)
+
+
+@settings(max_examples=cases(500))
+@given(s.servers_and_inputs())
+def test_every_step_of_any_server_is_the_specifications(server_and_input: tuple[ServerState, Any]) -> None:
+    server, given_ = server_and_input
+    before = node(server)
+    step = PROCESS.step(before, model_input(given_))
+    assert step is not None
+    assert JUDGE.explanation(before, model_input(given_), step) is None
+    assert JUDGE.holds(before, model_input(given_), step)
+
+
+@settings(max_examples=cases(300))
+@given(s.servers_and_inputs(), st.integers(1, 5))
+def test_every_torn_step_of_any_server_is_the_specifications(
+    server_and_input: tuple[ServerState, Any], outputs: int
+) -> None:
+    server, given_ = server_and_input
+    before = Node(server, durable(server), outputs)
+    step = PROCESS.step(before, model_input(given_))
+    if step is not DEFER:
+        assert JUDGE.explanation(before, model_input(given_), step) is None
+
+
+@given(s.servers())
+def test_every_crash_of_any_server_is_the_specifications(server: ServerState) -> None:
+    step = PROCESS.step(node(server), Crash())
+    assert step is not None
+    assert JUDGE.explanation(node(server), Crash(), step) is None
+
+
+@st.composite
+def steps(draw: st.DrawFn) -> tuple[Node, Any, Step]:
+    """A step of the implementation, or one that leads somewhere else, or sends what another server would send."""
+    (server, given_), other = draw(s.servers_and_inputs()), draw(s.servers())
+    before, input = node(server), model_input(given_)
+    step = PROCESS.step(before, input)
+    assert step is not None
+    is_strange = other.role is FOLLOWER and not isinstance(input, Compact)
+    strange = PROCESS.step(node(replace(other, id=server.id)), input) if is_strange else step
+    after: Any = step.state
+    log = after.server.log
+    changed = [
+        {},
+        {"log": Log(log.entries[:-1], log.snapshot)},
+        {"log": log.extended((Entry(after.server.current_term),))},
+        {"voted_for": draw(st.integers(0, 2))},
+        {"commit_index": draw(st.integers(0, log.last_index))},
+    ]
+    server_changed = node(replace(after.server, **draw(st.sampled_from(changed))))
+    sends = step.sends if strange is None or draw(st.booleans()) else strange.sends
+    return before, input, step._replace(state=server_changed, sends=sends)
+
+
+@settings(max_examples=cases(300))
+@given(steps())
+def test_the_verdict_does_not_depend_on_names(judged: tuple[Node, Any, Step]) -> None:
+    assert JUDGE.holds(*judged) == (JUDGE.explanation(*judged) is None)
+
+
+# What every check claims
+
+
+def test_the_actions_without_ghosts_do_all_that_is_real() -> None:
+    for action in WITHOUT_GHOSTS.actions:
+        whole = RAFT.action(action.name)
+        assert action.guard is whole.guard
+        left_out = [a for a in whole.update if a not in action.update]
+        assert all(a.function.kind is Kind.GHOST for a in left_out)
+        read = [*action.guard.values(), *(x for a in action.update for x in (*a.arguments, a.value, a.where))]
+        assert all(f.kind is not Kind.GHOST for x in read for f in functions_in(x))
+
+
+def test_the_specification_is_a_property_of_every_check() -> None:
+    assert NAME in {checked.name for checked in SAFETY}
+    assert NAME in {checked.name for checked in raft_properties(Bounds(servers=5))}
+
+
+def test_a_claim_about_a_cluster_of_another_size_is_an_error() -> None:
+    before = node(leader(1, (NO_OP,), (1, 0, 0, 0)))
+    with pytest.raises(ModelError, match="claimed of 3 servers; a leader has 4"):
+        refines(3).predicate(before, Crash(), Step(node(follower(1, (NO_OP,)))))

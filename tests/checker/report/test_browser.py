@@ -1,0 +1,255 @@
+"""The explorer and the reports in headless Chromium. SCREENSHOTS=DIR saves pictures of them."""
+
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from urllib.error import HTTPError
+from urllib.request import ProxyHandler, Request, build_opener
+
+import pytest
+from playwright.sync_api import Browser, Page, expect, sync_playwright
+
+from raftproof.cli.main import main
+from tests.conftest import ROOT
+
+HANG_MS = 240_000
+"""Only ends a test that hangs."""
+
+expect.set_options(timeout=HANG_MS)
+
+ELECTION = ["s0 starts an election for term 1", "s1 votes for s0 in term 1", "s0 becomes leader"]
+FIGURE_8 = [
+    "s0 starts an election", "s2 votes for s0", "s0 becomes leader",
+    "s1 starts an election", "s1 starts an election", "s2 votes for s1 in term 2", "s1 becomes leader",
+    "s0 does not vote for s1 in term 2", "s0 starts an election", "s2 votes for s0 in term 3", "s0 becomes leader",
+    "s2 refuses entry 2", "s0 gets a refusal", "s2 stores entry 1", "commits entry 1",
+    "s1 does not vote for s0 in term 3", "s1 starts an election", "s2 votes for s1 in term 4", "s1 becomes leader",
+]  # fmt: skip
+
+
+@pytest.fixture(scope="module")
+def browser() -> Iterator[Browser]:
+    path = next(filter(None, map(shutil.which, ("chromium", "chromium-browser", "google-chrome"))), None)
+    if path is None:
+        pytest.skip("chromium is not installed")
+    with sync_playwright() as playwright:
+        yield playwright.chromium.launch(executable_path=path)
+
+
+@pytest.fixture
+def page(browser: Browser) -> Iterator[Page]:
+    errors: list[Exception] = []
+    with browser.new_page(viewport={"width": 1280, "height": 900}) as opened:
+        opened.set_default_timeout(HANG_MS)
+        opened.on("pageerror", lambda error: errors.append(error))
+        yield opened
+    assert not errors
+
+
+@contextmanager
+def served(options: str = "", code: str = "") -> Iterator[str]:
+    command = ["-c", code] if code else ["-m", "raftproof", "explorer", "--no-browser", *options.split()]
+    with subprocess.Popen([sys.executable, *command], stdout=subprocess.PIPE, text=True, cwd=ROOT) as process:
+        try:
+            yield re.findall(r"http://\S+", process.stdout.readline())[0]
+        finally:
+            process.kill()
+
+
+@pytest.fixture(scope="module")
+def url() -> Iterator[str]:
+    with served("--terms 1") as address:
+        yield address
+
+
+def click(page: Page, *texts: str) -> None:
+    for text in texts:
+        count = page.locator("#steps li").count()
+        assert text in page.inner_text("#options")
+        page.locator("#options button", has_text=text).first.click()
+        expect(page.locator("#steps li")).to_have_count(count + 1)
+    page.mouse.move(0, 0)
+
+
+def search(page: Page, condition: str) -> str:
+    page.get_by_label("Take me there").fill(condition)
+    page.keyboard.press("Enter")
+    expect(page.locator("#answer")).not_to_contain_text("Searching")
+    return page.inner_text("#answer")
+
+
+def assert_fits(page: Page, name: str) -> None:
+    """Nothing is wider than a desktop's screen or a phone's."""
+    for width, scheme in ((390, "dark"), (1280, "light")):
+        page.emulate_media(color_scheme=scheme)
+        page.set_viewport_size({"width": width, "height": 900})
+        page.evaluate("new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))")
+        if folder := os.environ.get("SCREENSHOTS"):
+            page.screenshot(path=f"{folder}/{name}-{width}.png")
+        for part in ("html", "#panel"):
+            assert page.locator(part).evaluate("(node) => node.scrollWidth <= node.clientWidth"), (part, width)
+
+
+def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
+    page.goto(url)
+    click(page, *ELECTION)
+    assert "BecomeLeader (section 5.2)" in page.inner_text("#actions")
+    assert page.locator("#servers mark").all_inner_texts() == ["leader"]
+    click(page, "write w1", "s2 stores entries 1 to 2", "commits entries 1 to 2")
+    committed, address = page.locator(".moved .committed"), page.url
+    expect(committed).to_have_count(2)
+    assert_fits(page, "explorer")
+    page.get_by_label("Back").click()
+    expect(committed).to_have_count(0)
+    click(page, "s0 crashes")
+    page.locator("#branches a").click()
+    expect(page).to_have_url(address)
+    page.reload()
+    expect(committed).to_have_count(2)
+
+
+def test_the_keyboard_alone_is_enough_and_each_step_is_announced(page: Page, url: str) -> None:
+    page.goto(url)
+    page.keyboard.press("ArrowDown")
+    expect(page.locator("#position-text")).to_have_text("If this happens")
+    for key, text in (
+        ("Enter", "After step 1. s0 starts"),
+        ("ArrowLeft", "At the start"),
+        ("ArrowRight", "After step 1"),
+    ):
+        page.keyboard.press(key)
+        expect(page.locator("#announcement")).to_contain_text(text)
+    page.goto(f"{url}#m99")
+    expect(page.locator("#answer")).to_contain_text("step 1 of the behaviour is not possible")
+
+
+def test_two_leaders_are_found_in_a_mutant_and_not_in_raft(page: Page, url: str) -> None:
+    page.goto(url)
+    assert "no way leads there" in search(page, "two leaders")
+    assert "invalid condition" in search(page, "__import__('os')")
+    with served("--mutant half-rounded-down") as mutant:
+        page.goto(mutant)
+        assert "a shortest way has 2 steps" in search(page, "two leaders")
+        expect(page.locator("h1")).to_have_text("Step 2 breaks Election Safety")
+        page.go_back()
+        expect(page.locator("#answer")).to_be_empty()
+
+
+@pytest.mark.thorough
+def test_a_long_search_can_be_stopped(page: Page) -> None:
+    with served("--servers 5 --terms 5") as large:
+        page.goto(large)
+        page.get_by_label("Take me there").fill("two leaders")
+        page.keyboard.press("Enter")
+        expect(page.locator("#answer")).to_contain_text("states")
+        page.click("#stop")
+        expect(page.locator("#answer")).to_contain_text("stopped")
+        click(page, *ELECTION[:1])
+
+
+def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
+    options, report = "--mutant commit-old-terms --terms 4 --entries 0 --crashes 0 --batch 1", tmp_path / "report.html"
+    with served(options) as mutant:
+        page.goto(mutant)
+        click(page, *FIGURE_8)
+    assert main(["explorer", *options.split(), "--at", page.url, "--html", str(report)]) == 0
+    assert report.stat().st_size < 100_000
+    requests = []
+    page.on("request", lambda request: requests.append(request.url))
+    page.goto(report.as_uri())
+    assert page.inner_text("h1") == "Step 19 breaks Leader Completeness"
+    assert "Raft forbids step 15" in page.inner_text("header")
+    assert_fits(page, "report")
+    assert len(re.findall(rb"/Type /Page\b", page.pdf())) <= 2
+    page.keyboard.press("ArrowUp")
+    expect(page.locator("#position-text")).to_have_text("After step 18")
+    assert requests == [report.as_uri()]
+
+
+def test_a_saved_counterexample_opens_and_can_be_left(page: Page, tmp_path: Path) -> None:
+    assert main(["mutants", "half-rounded-down", "--save", str(tmp_path)]) == 0
+    saved = tmp_path / "half-rounded-down-election-safety"
+    with served(f"{saved}.json") as live:
+        for address in (f"{saved.as_uri()}.html", live):
+            page.goto(address)
+            assert "were both elected in term 1" in page.inner_text("header")
+        page.keyboard.press("Home")
+        expect(page.locator("h1")).to_have_text("Explore a cluster")
+
+
+def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
+    with served("--servers 5 --terms 3 --entries 2") as large:
+        page.goto(large)
+        click(page, *ELECTION[:2], "s2 votes", "s0 gets a vote", "s0 becomes leader", "write w1", "write w2")
+        click(page, "s3 starts", "s4 starts", "s4 starts", "s1 starts")
+        assert page.inner_text("#messages summary") == "30 messages in flight"
+        assert_fits(page, "five-servers")
+
+
+def test_a_system_of_ones_own(page: Page) -> None:
+    code = "from examples.lease_lock import *; from raftproof import explorer\n"
+    code += "explorer(lease_lock(wrong=True), PROPERTIES, browser=False)"
+    with served(code=code) as own:
+        page.goto(own)
+        click(page, "receives 'acquire' from p3")
+        assert "a shortest way has 12 steps" in search(page, "No update is lost is violated")
+        expect(page.locator("h1")).to_have_text("Step 13 breaks No update is lost")
+        assert_fits(page, "own")
+
+
+@pytest.mark.parametrize(
+    ("name", "command", "title"),
+    [
+        ("trace", "explorer {data}/traces/cases/29-restart-forgets-vote.jsonl --html {out}.html", "breaks"),
+        ("etcd", "explorer {data}/traces/cases/00-base.ndjson --html {out}.html", "The trace is accepted"),
+        (
+            "history",
+            "judge history {data}/histories/stale-read.log --format jepsen --picture {out}.html",
+            "not linearizable",
+        ),
+        ("lockstep", "judge lockstep --rules raftproof.raft.mutants:HalfRoundedDown --seed 1 --save {out}", "breaks"),
+    ],
+)
+def test_recordings_have_the_same_look(page: Page, name: str, command: str, title: str, tmp_path: Path) -> None:
+    assert main([word.format(data=ROOT / "tests/data", out=tmp_path / "out") for word in command.split()]) in (0, 1)
+    page.goto((tmp_path / "out.html").as_uri())
+    assert title in page.inner_text("h1")
+    assert page.locator(".broken[aria-current]").count() == ("accepted" not in title)
+    assert_fits(page, name)
+
+
+def test_a_saved_file_cannot_run_code(page: Page, tmp_path: Path) -> None:
+    evil = "</script><script>window.ran=1</script><img src=x onerror='window.ran=1'><!--{script}"
+    text = (ROOT / "tests/data/traces/cases/20-base.jsonl").read_text()
+    name = json.loads(text.splitlines()[0])["servers"][0]
+    (tmp_path / "trace").write_text(text.replace(json.dumps(name), json.dumps(evil)))
+    assert main(["explorer", str(tmp_path / "trace"), "--html", str(tmp_path / "out.html")]) == 0
+    page.goto((tmp_path / "out.html").as_uri())
+    assert evil in page.inner_text("#steps")
+    assert (page.evaluate("window.ran"), page.locator("img").count()) == (None, 0)
+
+
+def test_only_the_own_page_can_drive_the_server(url: str) -> None:
+    def status(path: str, body: bytes | None, **headers: str) -> int:
+        try:
+            response = build_opener(ProxyHandler({})).open(Request(url + path, body, headers))
+        except HTTPError as error:
+            response = error
+        with response:
+            return response.status
+
+    own, question = url.rstrip("/"), b'{"address": ""}'
+    assert status("ask", question, Origin=own) == 200
+    assert status("ask", question) == 403
+    assert {
+        status("ask", question, Origin=other) for other in ("null", "http://evil.example", "http://127.0.0.1:1")
+    } == {403}
+    assert status("ask", question, Origin="http://evil.example", Host="evil.example") == 400
+    assert status("", None, Host="evil.example") == 400
+    assert [status("ask", body, Origin=own) for body in (b"[", b"\xff", b" " * 10_001)] == [400, 400, 413]

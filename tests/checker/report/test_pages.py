@@ -1,0 +1,131 @@
+"""The data of pages, and the search for conditions, without a browser."""
+
+from pathlib import Path
+from random import Random
+
+import pytest
+from examples import chain_replication, lease_lock
+from hypothesis import given
+from hypothesis import strategies as st
+
+from raftproof import ModelError, Network, System, explore, html_report
+from raftproof.cli.main import main
+from raftproof.conformance import UnreadableError, judge_trace
+from raftproof.engine.semantics import Semantics
+from raftproof.raft import MUTANTS, Bounds
+from raftproof.report.web import goals, recordings
+from raftproof.report.web.narrator import Cursor, Narrator
+from raftproof.report.web.page import html
+from raftproof.report.web.raft import RaftNarrator
+from tests.conftest import ROOT
+from tests.support.models import tables
+
+TRACES = ROOT / "tests/data/traces/cases"
+
+
+def random_walk(narrator: Narrator, seed: int, steps: int) -> Cursor:
+    cursor, random = narrator.cursor(""), Random(seed)
+    for _ in range(steps):
+        if ids := [id for id, option in cursor.options().items() if option.state != cursor.state]:
+            cursor.take(random.choices(ids, [1 if "i" in id else 6 for id in ids])[0])
+    return cursor
+
+
+@given(st.sampled_from(list(Network)).flatmap(tables.systems), st.integers())
+def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, seed: int) -> None:
+    cursor = random_walk(Narrator(system, []), seed, 8)
+    assert Narrator(system, []).cursor(".".join(cursor.ids)).state == cursor.state
+    resumed = Semantics(goals.resumed(system, cursor.state))
+    assert resumed.initial() == cursor.state
+    assert set(resumed.successors(cursor.state)) == set(cursor.options().values())
+
+
+@pytest.mark.thorough(but=["None", "snapshot-one-too-late"])
+@pytest.mark.parametrize("mutant", [None, *MUTANTS])
+def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
+    counts = dict.fromkeys(["entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
+    for seed in range(4):
+        bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, torn_steps=seed == 1, pre_vote=seed == 2)
+        narrator = RaftNarrator(bounds, mutant)
+        page = narrator.page(".".join(random_walk(narrator, seed, 70).ids))
+        assert all(step.text for step in page.steps)
+        assert mutant or not any(step.notes for step in (*page.steps, *page.options))
+
+
+@pytest.mark.parametrize(
+    ("condition", "answer"),
+    [
+        ("log of s1 is longer than s0's", "a shortest way has 3 steps"),
+        ("s0 is leader and s1.commit >= 1", "a shortest way has 6 steps"),
+        ("s0.term > 1 or s0 votes for s1", "a shortest way has 2 steps"),
+        ("a leader is elected", "a shortest way has 3 steps"),
+        ("s0.vote == None", "true here already"),
+        ("s0.term > 1", "no way leads there"),
+    ],
+)
+def test_conditions(condition: str, answer: str) -> None:
+    assert answer in goals.find(RaftNarrator(Bounds(servers=2, terms=1)), "", condition).text
+
+
+@pytest.mark.parametrize(
+    "condition", ["", "s9 is leader", "s0.trem > 1", "s0.role == laeder", "s0.term > x", "1.5 > 1"]
+)
+def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
+    with pytest.raises(ModelError, match="expected"):
+        goals.find(RaftNarrator(Bounds()), "", condition)
+
+
+def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
+    narrator = Narrator(lease_lock.lease_lock(), [])
+    for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
+        assert goals.find(narrator, "", condition).address
+    for condition in ("p0.is_held == true", "p0.token == p1.token + 1", "p0.tokn == 1", "p2.state > 1"):
+        with pytest.raises(ModelError, match="expected"):
+            goals.find(narrator, "", condition)
+    assert "p2.state can be 'reading', 'refused'" in goals.find(narrator, "", "p2.state == writen").text
+
+
+def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
+    narrator, condition = RaftNarrator(Bounds(servers=2, terms=1, crashes=1)), "A server restarts after a vote"
+    assert "already" in goals.find(narrator, goals.find(narrator, "", condition).address, condition).text
+
+
+def test_a_search_says_what_its_limits_leave_open(monkeypatch: pytest.MonkeyPatch) -> None:
+    narrator = RaftNarrator(Bounds(servers=2, terms=1))
+    monkeypatch.setattr(goals, "QUICK_STATES", 1)
+    assert "a shortest way" in goals.find(narrator, "", "s0 commits entry 1").text
+    monkeypatch.setattr(goals, "MAX_SHORTEST_STATES", 1)
+    assert "there may be a shorter one" in goals.find(narrator, "", "s0 commits entry 1").text
+    monkeypatch.setattr(goals, "MAX_STATES", 1)
+    assert "not decided" in goals.find(narrator, "", "two leaders").text
+
+
+def test_a_report_of_a_lasso_with_own_drawing() -> None:
+    system, properties = chain_replication.chain_replication(wrong=True), chain_replication.PROPERTIES
+    found = explore(system, properties).counterexample
+    text = html_report(system, properties, found, draw=lambda state: {"kind": type(state).__name__})
+    assert '"kind":"ClientState"' in text
+    assert "Nothing more happens: the goal is never reached" in text
+
+
+def test_every_trace_ends_at_the_step_that_the_judge_names(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(recordings, "MAX_STEPS", 5)
+    for path in sorted(TRACES.iterdir()):
+        format = "etcd" if path.suffix == ".ndjson" else "raftproof"
+        try:
+            judgement = judge_trace(path, format)
+        except UnreadableError:
+            continue
+        page = recordings.trace_page(path, format)
+        rejection = judgement.rejection
+        assert (f"Step {judgement.checked + 1} breaks {rejection.rule}" if rejection else "The trace") in html(page)
+        assert page.skipped + len(page.steps) == judgement.checked + bool(rejection)
+
+
+@pytest.mark.parametrize(
+    "content", [b"", b"\xff", b"[]", b'{"schema": 1}', b'{"trace": 1}', b'{"format": 1}', b'{"tag": 1}']
+)
+def test_other_files_get_one_line(content: bytes, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "file").write_bytes(content)
+    assert main(["explorer", str(tmp_path / "file"), "--html", str(tmp_path / "out")]) == 2
+    assert capsys.readouterr().err.count("\n") == 1

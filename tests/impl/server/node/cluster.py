@@ -1,0 +1,110 @@
+"""A small cluster of nodes in virtual time, controlled by a test."""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Callable
+from contextlib import asynccontextmanager
+from random import Random
+from typing import TypeVar
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Role
+from raftimpl.server.config.limits import Limits, Timing
+from raftimpl.server.node.node import Node
+from raftimpl.store.requests import Member
+from raftproof.torture.simulated.virtual_time import run
+from tests.impl.server.node.virtual_io import VirtualDisk, VirtualNetwork, VirtualTransport
+
+T = TypeVar("T")
+
+TIMING = Timing(heartbeat_interval=0.1, election_timeout=1.0, request_timeout=7.0)
+
+MAX_WAIT_S = 200.0
+"""Virtual seconds after which a waiting test fails."""
+
+
+class Nodes:
+    """The running nodes of a cluster, their disks and their network."""
+
+    def __init__(self, servers: int, limits: Limits, seed: int, pre_vote: bool) -> None:
+        self.random = Random(seed)
+        self.network = VirtualNetwork(self.random)
+        self.limits = limits
+        self.cluster = Raft(servers, pre_vote=pre_vote)
+        self.members = [Member(server, server + 1, f"s{server}", (f"http://s{server}:1",)) for server in range(servers)]
+        self.up: dict[int, Node] = {}
+        self.tasks: dict[int, asyncio.Task[None]] = {}
+        for server in range(servers):
+            self.network.disks[server] = VirtualDisk(self.random)
+
+    def start(self, server: int) -> Node:
+        disk = self.network.disks[server].open()
+        transport = VirtualTransport(self.network, server)
+        node = Node(self.cluster, server, disk, transport, TIMING, self.limits, self.random, members=self.members)
+        self.up[server], self.tasks[server] = node, asyncio.create_task(node.run())
+        return node
+
+    async def crash(self, server: int) -> None:
+        """Crash a server: it loses unsynced data, and sends nothing more."""
+        self.network.disconnect(server)
+        self.up.pop(server)
+        task = self.tasks.pop(server)
+        task.cancel()
+        await asyncio.gather(task, return_exceptions=True)
+        self.network.disks[server].crash()
+
+    def isolate(self, server: int) -> None:
+        for other in range(self.cluster.id_count):
+            self.network.cut |= {(server, other), (other, server)}
+
+    def heal(self) -> None:
+        self.network.cut.clear()
+
+    async def leader(self, among: set[int] | None = None) -> Node:
+        """Wait until one of these servers leads; return the one with the greatest term."""
+        while True:
+            leads = [
+                node
+                for server, node in self.up.items()
+                if node.state.role is Role.LEADER and (among is None or server in among)
+            ]
+            if leads:
+                return max(leads, key=lambda node: node.state.current_term)
+            await asyncio.sleep(0.01)
+
+    async def follower(self) -> Node:
+        """Wait for a follower that knows the leader; return it."""
+        leader = await self.leader()
+        while True:
+            for node in self.up.values():
+                if node is not leader and node.state.leader_id == leader.state.id:
+                    return node
+            await asyncio.sleep(0.01)
+
+
+@asynccontextmanager
+async def nodes(
+    servers: int = 3, limits: Limits | None = None, seed: int = 1, pre_vote: bool = False
+) -> AsyncIterator[Nodes]:
+    world = Nodes(servers, limits or Limits(), seed, pre_vote)
+    for server in range(servers):
+        world.start(server)
+    try:
+        yield world
+    finally:
+        for node in world.up.values():
+            node.stop()
+        await asyncio.gather(*world.tasks.values(), return_exceptions=True)
+
+
+def in_virtual_time(test: Callable[[], Awaitable[None]]) -> Callable[[], None]:
+    """Run a coroutine as a test, on an event loop with a virtual clock."""
+
+    def wrapped() -> None:
+        async def main() -> None:
+            async with asyncio.timeout(MAX_WAIT_S):
+                await test()
+
+        run(main())
+
+    wrapped.__name__ = test.__name__
+    return wrapped

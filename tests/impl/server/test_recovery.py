@@ -1,0 +1,223 @@
+"""Restarts never go back, backups are never stale, and a survivor recovers a cluster that has lost its majority."""
+
+import asyncio
+import shutil
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from raftimpl.server.interfaces import DiskError, RemovedError
+from raftimpl.server.storage.commit_file import encode_index
+from raftimpl.server.storage.files import Files
+from raftimpl.server.storage.snapshots import Snapshots
+from raftproof.cli.main import main
+from raftproof.torture.simulated.disasters import save_snapshot
+from raftproof.torture.simulated.disk import VirtualDisk
+from raftproof.torture.simulated.server import TIMING, founder_options, options_for
+from raftproof.torture.workload import RefusedError
+from tests.impl.server.machines import Machines, on_machines, until
+from tests.impl.server.storage.folders import opened
+from tests.system.cluster.processes import running
+
+
+@pytest.mark.parametrize("end", ["kill", "clean stop and power failure", "power failure"])
+def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        await cluster.found(3)
+        server = cluster[1]
+        for number in range(10):
+            await cluster.put(1, b"%d" % number)
+            revision = cluster.node(1).machine.store.revision
+            cluster.isolate(1)
+            if end == "kill":
+                server.kill()
+            elif end == "power failure":
+                await asyncio.sleep(1.5 * TIMING.heartbeat_interval)
+                server.lose_power()
+            else:
+                server.terminate()
+                await until(lambda: not server.process)
+                server.lose_power()
+            server.start()
+            await until(lambda: server.is_serving)
+            assert cluster.node(1).machine.store.revision == revision
+            cluster.network.heal()
+
+    scenario()
+
+
+@pytest.mark.parametrize(("content", "text"), [(b"x" * 12, "is damaged: delete it"), (encode_index(9), "an old copy")])
+def test_an_impossible_commit_index_is_refused(tmp_path: Path, content: bytes, text: str) -> None:
+    opened(tmp_path).close()
+    (tmp_path / "committed").write_bytes(content)
+    with pytest.raises(DiskError, match=text):
+        opened(tmp_path)
+
+
+@on_machines
+async def test_a_server_that_is_cut_off_gives_no_backup(cluster: Machines) -> None:
+    await cluster.found(3)
+    cluster.isolate(2)
+    await cluster.put(0, b"missed")
+    with pytest.raises(RefusedError, match="could lack acknowledged writes"):
+        await cluster[2].call(save_snapshot)
+    cluster.network.heal()
+    assert b"missed" in await cluster[2].call(save_snapshot)
+
+
+async def force(cluster: Machines, number: int) -> None:
+    usual = cluster[number].options
+    cluster[number].options = replace(usual, force_new_cluster=True)
+    cluster[number].start()
+    await cluster.put(number)
+    cluster[number].options = usual
+
+
+@on_machines
+async def test_a_survivor_keeps_writes_whose_commit_it_has_not_learned(cluster: Machines) -> None:
+    await cluster.found(2)
+    cluster.network.distance_s = 0.05
+    await cluster.put(0, b"last")
+    cluster.kill(0, 1)
+    assert b"last" not in cluster.stored_keys(1)
+    await force(cluster, 1)
+    await cluster.grow("s0", through=1)
+    await cluster.put(2)
+    assert b"last" in cluster.stored_keys(2)
+
+
+@on_machines
+async def test_a_forced_cluster_keeps_out_old_members_that_it_never_knew(cluster: Machines) -> None:
+    await cluster.found(3)
+    cluster.isolate(2)
+    new = await cluster.add("s3")
+    cluster.kill(2)
+    await cluster.join(new)
+    cluster.kill(0, 1, 3)
+    cluster.network.heal()
+    await force(cluster, 2)
+    assert (await cluster.add("another", through=2)).number == new.number
+    for number in (0, 1, 3):
+        cluster[number].start()
+    await asyncio.sleep(3)
+    assert all(isinstance(cluster[number].error, RemovedError) for number in (0, 1, 3))
+    await cluster.put(2)
+
+
+@pytest.mark.parametrize("founders", [1, 3])
+def test_a_majority_with_empty_folders_does_not_start(founders: int) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        await cluster.found(founders)
+        for number in range(founders, 3):
+            await cluster.grow(f"s{number}")
+        cluster.kill(1, 2)
+        for number in (1, 2):
+            cluster[number].disk = VirtualDisk()
+            cluster[number].options = replace(cluster[number].options, initial_cluster_state="new")
+            cluster[number].start()
+        await asyncio.sleep(3)
+        for number in (1, 2):
+            assert "has already been bootstrapped" in str(cluster[number].error)
+            assert not cluster[number].disk.root.entries
+
+    scenario()
+
+
+@on_machines
+async def test_a_wiped_founder_is_refused_by_a_server_that_has_never_met_it(cluster: Machines) -> None:
+    options = founder_options(3)
+    for number in (0, 1):
+        cluster.start(number, options[number])
+    await asyncio.sleep(3)
+    cluster.kill(1)
+    cluster.start(2, options[2])
+    await cluster.put(2)
+    cluster.kill(0)
+    cluster.start(1, options[1])
+    await asyncio.sleep(3)
+    assert "has already been bootstrapped" in str(cluster[1].error)
+
+
+@on_machines
+async def test_a_joiner_without_the_data_cannot_be_forced(cluster: Machines) -> None:
+    await cluster.found(1)
+    await cluster.add("s1")
+    cluster.start(1, options_for("s1", "http://s1:1", ["s0=http://s0:1"], initial_cluster_state="existing"))
+    while not cluster[1].latest:
+        await asyncio.sleep(0.0001)
+    cluster.kill(1)
+    cluster[1].options = replace(cluster[1].options, force_new_cluster=True)
+    cluster[1].start()
+    await asyncio.sleep(3)
+    assert "has never caught up" in str(cluster[1].error)
+    await cluster.put(0)
+
+
+@on_machines
+async def test_a_forced_cluster_forgets_the_servers_that_it_has_met(cluster: Machines) -> None:
+    await cluster.found(1)
+    await cluster[0].call(lambda _: cluster.node(0).disk.accept_peer(1, [7]))  # a member whose addition it has missed
+    cluster.kill(0)
+    await force(cluster, 0)
+    await cluster.grow("s1")
+
+
+def test_removing_a_snapshot_harms_no_hard_link_and_no_reader(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftimpl.server.storage.files.FREED_BYTES", 10)
+    snapshots = Snapshots(Files(), tmp_path)
+    linked, read, _, latest = (snapshots.save(index, iter([bytes(100)])) for index in range(4))
+    (tmp_path / "copy").hardlink_to(snapshots.path(linked))
+    reader = snapshots.read(read)
+    snapshots.remove_before(latest)
+    assert (tmp_path / "copy").read_bytes() == b"".join(reader) == bytes(100)
+
+
+# Real processes
+
+
+def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
+    with running(tmp_path) as cluster:
+        written = {f"k{number}": "x" for number in range(50)}
+        for number, key in enumerate(written, 1):
+            cluster.client(number % 3).put(key, "x")
+        assert cluster.client(0).all_keys() == written
+        cluster.kill(1)
+        cluster.kill(2)
+        assert cluster.terminate(0) == 0
+        cluster.servers[0].log.unlink()
+        cluster.restart(0)
+        cluster.wait_for_log(0, "serving")
+        assert cluster.client(0).get("k49", serializable=True) == "x"
+        cluster.kill(0)
+        survivor = cluster.servers[0]
+        cluster.servers[0] = survivor._replace(options=(*survivor.options, "--force-new-cluster"))
+        cluster.restart(0)
+        assert cluster.client(cluster.leader()).all_keys() == written
+        shutil.rmtree(tmp_path / "s2")
+        cluster.restart(1)
+        assert cluster.exit_code(1) == 2
+
+
+def test_forcing_an_empty_folder_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    assert main(["serve", "--data-dir", str(tmp_path / "typo"), "--force-new-cluster"]) == 2
+    assert "expected the data folder of a surviving server" in capfd.readouterr().err
+
+
+def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Path) -> None:
+    data = tmp_path / "s1"
+    (data / "lost+found").mkdir(parents=True)
+    with running(tmp_path, servers=1) as cluster:
+        cluster.client(0).put("name", "x")
+        (tmp_path / "backup.db").write_bytes(cluster.client(0).snapshot())
+        cluster.kill(0)
+        shutil.rmtree(data)
+        (data / "lost+found").mkdir(parents=True)
+        assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(data)]) == 0
+        cluster.restart(0)
+        cluster.wait_until_ready()
+        assert cluster.client(0).get("name") == "x"
+        [member] = cluster.client(0).call("cluster/member/list", {})["members"]
+        assert (member["name"], member["peerURLs"]) == ("s1", ["http://{}:{}".format(*cluster.peer_address(0))])

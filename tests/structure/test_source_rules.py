@@ -1,0 +1,201 @@
+"""The house rules, enforced from the source."""
+
+import ast
+import importlib
+import subprocess
+import sys
+from collections.abc import Iterator
+from functools import cache
+from pathlib import Path
+from types import FunctionType
+
+import pytest
+
+from raftimpl.core.raft import Raft
+from tests.conftest import ROOT
+
+PACKAGES = {"raftspec": ROOT / "spec", "raftimpl": ROOT / "impl", "raftproof": ROOT / "checker"}
+
+STANDARD_LIBRARY_OF_THE_SPECIFICATION = {
+    "collections",
+    "collections.abc",
+    "dataclasses",
+    "enum",
+    "itertools",
+    "json",
+    "operator",
+    "typing",
+}
+
+PURE = ["raftspec", "raftimpl"]
+"""Packages without clock, randomness, I/O, logging and globals."""
+
+AROUND_THE_CORE = ["raftimpl.store", "raftimpl.server", "raftimpl.http2", "raftimpl.etcd"]
+"""What makes a server of the core; the core knows nothing of them."""
+
+DETERMINISTIC = "raftimpl.store"
+"""Changes in place, but by what it is asked alone."""
+
+FORMULAS = {"raftspec.logic.language"}
+"""Where == builds a formula and compares nothing."""
+
+FORBIDDEN_MODULES = {
+    "asyncio", "datetime", "io", "logging", "multiprocessing", "os", "pathlib", "random", "secrets", "select",
+    "shutil", "signal", "socket", "subprocess", "sys", "tempfile", "threading", "time", "uuid", "warnings",
+}  # fmt: skip
+FORBIDDEN_CALLS = {"breakpoint", "eval", "exec", "hash", "id", "input", "open", "print", "__import__"}
+
+
+def is_within(module: str, prefix: str) -> bool:
+    return module == prefix or module.startswith(prefix + ".")
+
+
+def paths(package: str) -> Iterator[tuple[str, Path]]:
+    for path in sorted((PACKAGES[package] / package).rglob("*.py")):
+        yield ".".join(path.relative_to(PACKAGES[package]).with_suffix("").parts).removesuffix(".__init__"), path
+
+
+@cache
+def parsed(path: Path) -> ast.Module:
+    return ast.parse(path.read_text(encoding="utf-8"))
+
+
+def sources(*packages: str) -> Iterator[tuple[str, Path, ast.Module]]:
+    return ((module, path, parsed(path)) for package in packages for module, path in paths(package))
+
+
+PURE_MODULES = {
+    module: path
+    for package in PURE
+    for module, path in paths(package)
+    if not any(is_within(module, around) for around in AROUND_THE_CORE)
+}
+
+
+def imported_modules(tree: ast.Module) -> Iterator[str]:
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import):
+            yield from (alias.name for alias in node.names)
+        elif isinstance(node, ast.ImportFrom):
+            assert node.level == 0, "imports are absolute"
+            yield str(node.module)
+
+
+def test_the_core_does_not_know_what_is_around_it() -> None:
+    for module, path in PURE_MODULES.items():
+        for imported in imported_modules(parsed(path)):
+            assert not any(is_within(imported, around) for around in AROUND_THE_CORE), f"{module} imports {imported}"
+
+
+def test_the_store_depends_on_its_requests_alone() -> None:
+    """No clock, no randomness, no I/O: every server that applies the same requests has the same store."""
+    for module, _, tree in sources("raftimpl"):
+        if is_within(module, DETERMINISTIC):
+            assert not {name.split(".")[0] for name in imported_modules(tree)} & FORBIDDEN_MODULES, module
+            for node in ast.walk(tree):
+                assert not isinstance(node, ast.Global | ast.Nonlocal | ast.AsyncFunctionDef | ast.Await), module
+                if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+                    assert node.func.id not in FORBIDDEN_CALLS - {"hash"}, f"{module}:{node.lineno}"
+
+
+def test_the_specification_depends_on_nothing() -> None:
+    for module, _, tree in sources("raftspec"):
+        for imported in imported_modules(tree):
+            assert imported in STANDARD_LIBRARY_OF_THE_SPECIFICATION or is_within(imported, "raftspec"), (
+                f"{module} imports {imported}"
+            )
+
+
+@pytest.mark.parametrize("package", ["model", "engine"])
+def test_the_engines_do_not_know_raft(package: str) -> None:
+    for module, path, _ in sources(*PACKAGES):
+        if is_within(module, f"raftproof.{package}"):
+            text = path.read_text(encoding="utf-8").lower().replace("raftproof", "").replace("knows raft", "")
+            words = ["raft", "leader", "follower", "election", "appendentries", "requestvote"]
+            assert not [word for word in words if word in text], module
+
+
+def is_constant(name: str) -> bool:
+    return name.strip("_").isupper() or name.startswith("__")
+
+
+@pytest.mark.parametrize("module", PURE_MODULES)
+def test_the_core_is_pure(module: str) -> None:
+    tree = parsed(PURE_MODULES[module])
+    assert not {name.split(".")[0] for name in imported_modules(tree)} & FORBIDDEN_MODULES
+    constructors = [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef) and node.name == "__init__"]
+    in_constructors = {node for constructor in constructors for node in ast.walk(constructor)}
+    for node in ast.walk(tree):
+        assert not isinstance(node, ast.Global | ast.Nonlocal | ast.AsyncFunctionDef | ast.Await), module
+        if isinstance(node, ast.Call) and isinstance(node.func, ast.Name):
+            assert node.func.id not in FORBIDDEN_CALLS, f"{module}:{node.lineno} calls {node.func.id}"
+        if isinstance(node, ast.FunctionDef) and module not in FORMULAS:
+            assert node.name not in {"__hash__", "__eq__"}, f"{module}:{node.lineno}: equality is never hand-written"
+        is_set = isinstance(node, ast.Attribute) and isinstance(node.ctx, ast.Store | ast.Del)
+        if is_set and node not in in_constructors:
+            raise AssertionError(f"{module}:{node.lineno} assigns to an attribute: values are immutable")
+
+
+@pytest.mark.parametrize("module", PURE_MODULES)
+def test_no_function_of_the_core_changes_a_table_of_its_module(module: str) -> None:
+    tree = parsed(PURE_MODULES[module])
+    tables = {
+        target.id
+        for node in tree.body
+        if isinstance(node, ast.Assign | ast.AnnAssign)
+        for target in (node.targets if isinstance(node, ast.Assign) else [node.target])
+        if isinstance(target, ast.Name)
+    }
+    for function in [node for node in ast.walk(tree) if isinstance(node, ast.FunctionDef)]:
+        for node in ast.walk(function):
+            if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Store | ast.Del):
+                assert not (isinstance(node.value, ast.Name) and node.value.id in tables), f"{module}:{node.lineno}"
+            if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
+                owner, changes = node.func.value, {"append", "add", "update", "setdefault", "pop", "clear", "extend"}
+                assert not (isinstance(owner, ast.Name) and owner.id in tables and node.func.attr in changes), module
+
+
+READ_FROM_TOP_TO_BOTTOM = {"raftimpl.core.raft", "raftspec.raft", "raftspec.invariant"}
+"""The protocol as code, as a specification, and what is true of it: longer files, so that each is one text."""
+
+
+def test_functions_and_files_are_small() -> None:
+    for module, path, tree in sources(*PACKAGES):
+        if module not in READ_FROM_TOP_TO_BOTTOM:
+            assert len(path.read_text(encoding="utf-8").splitlines()) <= 600, module
+        for node in ast.walk(tree):
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+                docstring = len((ast.get_docstring(node) or "").splitlines())
+                size = (node.end_lineno or node.lineno) - node.lineno + 1 - docstring
+                assert size <= 60, f"{module}: {node.name} has {size} lines"
+
+
+def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
+    """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
+    code = (
+        "import sys; from raftproof.cli.main import program; program(['serve']); import raftimpl.server.process;"
+        "print(*sorted({'llvmlite', 'networkx', 'numba', 'numpy', 'z3'} & sys.modules.keys()))"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    assert done.stdout.split() == []
+
+
+def test_exported_functions_and_classes_are_described() -> None:
+    for package in ("raftproof", "raftproof.model", "raftproof.engine", "raftproof.conformance", "raftproof.history",
+                    "raftproof.prove", "raftproof.raft", "raftproof.report"):  # fmt: skip
+        module = importlib.import_module(package)
+        for name in module.__all__:
+            exported = getattr(module, name)
+            if isinstance(exported, type | FunctionType) and exported.__module__.startswith("raft"):
+                assert exported.__doc__, f"{package}.{name}"
+                for method, value in vars(exported).items() if isinstance(exported, type) else ():
+                    is_public = isinstance(value, FunctionType) and not method.startswith("_")
+                    assert not is_public or value.__doc__, f"{package}.{name}.{method}"
+
+
+def test_every_rule_of_raft_names_its_source() -> None:
+    """A reader finds each rule of the paper by its section."""
+    for name, method in vars(Raft).items():
+        if callable(method) and name not in {"__init__", "start", "step", "handle", "peers", "number_of_ids"}:
+            text = method.__doc__ or ""
+            assert any(word in text for word in ("section", "Figure", "thesis", "AppendEntries")), name

@@ -1,0 +1,53 @@
+"""Processes and scenarios of a few lines, and a way to run them in every engine."""
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from raftproof import Property, Result, Simulation, System, explore, simulate
+from raftproof.engine import MODES
+
+every_mode = pytest.mark.parametrize("mode", MODES)
+every_engine = pytest.mark.parametrize("engine", [*MODES, "simulate"])
+
+
+class Rules:
+    """A process given by a table: {state: {input or message: result of `step`}}. Messages begin with "!"."""
+
+    def __init__(self, start: Any, rules: dict[Any, dict[str, Any]]) -> None:
+        self.start = start
+        self.rules = rules
+
+    def initial(self, pid: int) -> Any:
+        return self.start
+
+    def inputs(self, state: Any) -> list[str]:
+        return [cause for cause in self.rules.get(state, {}) if not cause.startswith("!")]
+
+    def step(self, state: Any, input: Any) -> Any:
+        result = self.rules.get(state, {}).get(input if isinstance(input, str) else f"!{input.message}")
+        if isinstance(result, Exception):
+            raise result
+        return result
+
+
+class Observer:
+    """A scenario given by a function of ghost, pid, state, input and step."""
+
+    def __init__(self, observe: Callable[..., Any], initial: Any = 0) -> None:
+        self.observe = observe
+        self.initial = initial
+
+
+def run(engine: Any, system: System, properties: Sequence[Property] = ()) -> Result | Simulation:
+    if engine == "simulate":
+        return simulate(system, properties, seed=1, steps=30, walks=30)
+    return explore(replace(system, summarize=system.summarize or (lambda _, state: state)), properties, mode=engine)
+
+
+def is_violated(engine: Any, system: System, properties: Sequence[Property] = ()) -> bool:
+    verdict = run(engine, system, properties).verdict
+    assert verdict in ("violated", "holds", "not violated")
+    return verdict == "violated"

@@ -1,0 +1,117 @@
+"""Servers, data folders and backups of earlier commits, which the tests take from the history of the repository."""
+
+import os
+import shutil
+import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import get_args
+
+import pytest
+
+from raftimpl.core.types import Change, Configuration, Entry, Message, Snapshot
+from raftimpl.server.transport.protocol import VERSION
+from raftproof.cli.main import main
+from tests.conftest import ROOT
+from tests.system.cluster.processes import Running, running
+
+COMPATIBLE = "0d46f73"
+
+INCOMPATIBLE = "f546f60"
+"""Its leaders refuse the field `change` of a forwarded write silently, and remain leaders."""
+
+OLD_MAIN = "from raftcheck.cli import main; raise SystemExit(main())"
+"""`python -m raftproof` for these commits, in which the package had another name."""
+
+FIELDS = {
+    1: {
+        "RequestVote": "term last_log_index last_log_term is_transfer",
+        "RequestPreVote": "term last_log_index last_log_term",
+        "RequestVoteResponse": "term vote_granted",
+        "PreVoteResponse": "term vote_granted",
+        "AppendEntries": "term prev_log_index prev_log_term entries leader_commit read_round",
+        "AppendEntriesResponse": "term success index conflict_index conflict_term read_round",
+        "InstallSnapshot": "term snapshot read_round",
+        "ForwardedRequest": "term command change",
+        "ReadIndexRequest": "term request_id",
+        "ReadIndexResponse": "term request_id read_index",
+        "TimeoutNow": "term",
+        "Entry": "term command configuration",
+        "Snapshot": "last_included_index last_included_term content configuration",
+        "Configuration": "voters learners removed",
+        "Change": "server to",
+    }
+}
+
+
+def test_other_messages_need_another_version() -> None:
+    kinds = (*get_args(Message), Entry, Snapshot, Configuration, Change)
+    assert {kind.__name__: " ".join(kind.__struct_encode_fields__) for kind in kinds} == FIELDS[VERSION]
+
+
+@contextmanager
+def running_commit(commit: str, folder: Path) -> Iterator[Running]:
+    """Run three servers of a commit. A server that is restarted has the current code."""
+    packages = ("spec", "impl", "checker")
+    archive = folder / "code.tar"
+    command = ["git", "-C", ROOT, "archive", "--output", archive, commit, *packages]
+    if not shutil.which("git") or subprocess.run(command, capture_output=True, check=False).returncode:
+        pytest.skip(f"this copy of the repository does not have the commit {commit}")
+    subprocess.run(["tar", "-xf", archive], cwd=folder, check=True)
+    (folder / "checker/raftproof.py").write_text(OLD_MAIN)
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setenv("PYTHONPATH", os.pathsep.join(str(folder / package) for package in packages))
+        with running(folder, options=["--snapshot-count", "20"]) as cluster:
+            patch.undo()
+            assert not (folder / "s1" / "committed").exists()
+            yield cluster
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("leader_first", [True, False])
+def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool) -> None:
+    written: dict[str, str] = {}
+
+    def write(*servers: int) -> None:
+        for server in servers * 15:
+            cluster.client(server).put(key := f"k{len(written)}", "x")
+            written[key] = "x"
+        assert all(cluster.client(server).all_keys() == written for server in servers)
+
+    with running_commit(COMPATIBLE, tmp_path) as cluster:
+        write(0, 1, 2)
+        cluster.client(0).call("cluster/member/add", {"peerURLs": ["http://127.0.0.1:1"]})
+        (tmp_path / "backup.db").write_bytes(cluster.client(0).snapshot())
+        leader = cluster.leader()
+        for server in sorted(range(3), key=leader.__eq__, reverse=leader_first):
+            assert cluster.terminate(server) == 0
+            write(*{0, 1, 2} - {server})
+            cluster.servers[server].log.unlink()
+            cluster.restart(server)
+            cluster.wait_for_log(server, '"serving"')
+            assert cluster.client(server).get(f"k{len(written) - 1}", serializable=True) == "x"
+            write(0, 1, 2)
+        members = cluster.client(0).call("cluster/member/list", {})["members"]
+        assert sorted(member.get("isLearner", False) for member in members) == [False, False, False, True]
+    restored = tmp_path / "restored"
+    assert main(["snapshot", "restore", str(tmp_path / "backup.db"), "--data-dir", str(restored / "s1")]) == 0
+    with running(restored, servers=1) as cluster:
+        assert len(cluster.client(0).all_keys()) == 45
+
+
+@pytest.mark.thorough
+def test_an_incompatible_server_is_named_and_the_upgraded_majority_serves(tmp_path: Path) -> None:
+    with running_commit(INCOMPATIBLE, tmp_path) as cluster:
+        old = cluster.leader()
+        cluster.client(old).put("name", "x")
+        upgraded = {0, 1, 2} - {old}
+        for server in upgraded:
+            cluster.terminate(server)
+            cluster.servers[server].log.unlink()
+            cluster.restart(server)
+            cluster.wait_for_log(server, f"{cluster.servers[old].name} has the incompatible version 0")
+        for server in upgraded:
+            cluster.wait_for_log(server, '"serving"')
+            cluster.client(server).put("after", "x")
+            assert cluster.client(server).get("name") == "x"
