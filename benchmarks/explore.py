@@ -24,7 +24,7 @@ from rich.console import Console
 from rich.table import Table
 from tests.support.models.monoraft import monoraft
 
-from raftproof import Property, System, explore
+from raftproof import Property, System, check
 from raftproof.budget import available_cores
 from raftproof.engine import Mode
 from raftproof.raft import Bounds, raft_properties, raft_system
@@ -108,7 +108,7 @@ def measure_here(model: Model, way: Way) -> Figures:
     """Explore once in this process. Raises AssertionError unless everything was explored, or as much as was wanted."""
     import_module("raftproof.engine.jit.compiler")  # imports are not measured
     system, properties = model.build()
-    result = explore(
+    result = check(
         system, properties, mode=way.mode, workers=way.workers, symmetry=way.symmetry, max_states=way.max_states
     )
     assert result.complete or way.max_states, result.verdict

@@ -26,7 +26,7 @@ from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from raftimpl.core import raft, types
-from raftproof import Result, explore
+from raftproof import Result, check
 from raftproof.budget import available_cores
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.partitions import RaftCheck
@@ -101,10 +101,10 @@ def equal_tokens(one: list[str], other: list[str]) -> int:
     return len(list(takewhile(bool, (a == b for a, b in zip(one, other, strict=False)))))
 
 
-def check(part: Exploration) -> Result:
+def check_part(part: Exploration) -> Result:
     """Explore as the suite does, but without witnesses: "vacuous" would not count as found."""
     problem = RaftCheck(part.bounds, None, part.claims, "merging", True, code_of(None))
-    return problem.explore((), workers=1, trace_arcs=None)
+    return problem.check((), workers=1, trace_arcs=None)
 
 
 def record_calls(part: Exploration) -> None:
@@ -121,7 +121,7 @@ def record_calls(part: Exploration) -> None:
         return record
 
     with patch.multiple(RaftProcess, **{method: recording(method) for method in ("initial", "inputs", "step")}):
-        assert check(part).verdict == "holds", part.name
+        assert check_part(part).verdict == "holds", part.name
     process = RaftProcess(part.bounds.raft(), part.bounds)
     functions: set[str] = set()
     for call in calls:
@@ -161,7 +161,7 @@ def verdict_of(mutation: Mutation) -> tuple[str, str]:
     for part in SUITE:
         try:
             if differs(part, mutation.function):
-                result = check(part)
+                result = check_part(part)
                 verdict = result.verdict
                 if verdict != "holds":
                     return verdict, f"{part.name}: {result.limit or result.counterexample.violated}"
@@ -181,7 +181,7 @@ def run(waiting: list[Mutation]) -> Iterator[dict[str, Any]]:
     """Yield a row for each mutant. Each gets a copy of this process."""
     gc.disable()
     with patch.dict("os.environ", RAFTPROOF_KERNELS="compiled"):
-        explore(raft_system(Bounds(entries=0)), [], workers=1)  # loads the machine code for all workers
+        check(raft_system(Bounds(entries=0)), [], workers=1)  # loads the machine code for all workers
         for part in SUITE:
             record_calls(part)
         gc.freeze()

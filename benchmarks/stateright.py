@@ -26,7 +26,7 @@ MODELS = [
 
 PROGRAM = """
 from examples.{} import *
-result = explore({}, PROPERTIES, mode="exact", symmetry=False)
+result = check({}, PROPERTIES, mode="exact", symmetry=False)
 assert result.verdict == "holds"
 print(f"unique={{result.states}}")
 """

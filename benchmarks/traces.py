@@ -28,7 +28,7 @@ judgement = judge_trace("-", "etcd")
 memory = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
 if sys.platform != "darwin":
     memory *= 1024
-print(json.dumps([judgement.answer, judgement.checked, time.process_time() - started, memory]))
+print(json.dumps([judgement.verdict, judgement.checked, time.process_time() - started, memory]))
 """
 
 
@@ -45,7 +45,7 @@ class Figures:
     def __str__(self) -> str:
         each = 1e6 * self.seconds / self.events
         return (
-            f"{self.name:24} {self.answer:8} {self.events:>9,} events  {self.seconds:7.2f} s  {each:5.0f} us each  "
+            f"{self.name:24} {self.verdict:8} {self.events:>9,} events  {self.seconds:7.2f} s  {each:5.0f} us each  "
             f"{self.memory / 2**20:5.0f} MiB"
         )
 

@@ -9,7 +9,7 @@ With two servers and two clients, Stateright's example has 544 states.
 import sys
 from typing import NamedTuple
 
-from raftproof import DEFER, Network, Send, Step, System, describe, explore
+from raftproof import DEFER, Network, Send, Step, System, check, describe
 from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 
@@ -79,4 +79,4 @@ PROPERTIES = [linearizable(Register()), answered("read")]
 if __name__ == "__main__":
     # Of two servers, a majority is all; so the mistake needs three.
     system = abd(3, WRITER_AND_READER, wrong=True) if "--wrong" in sys.argv else abd(2, TWO_WRITERS)
-    print(describe(explore(system, PROPERTIES)))
+    print(describe(check(system, PROPERTIES)))

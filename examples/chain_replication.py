@@ -9,7 +9,7 @@ detected. With --wrong, the head does not repeat its writes after the failure. T
 import sys
 from typing import NamedTuple
 
-from raftproof import Deliver, Network, Send, Step, System, describe, eventually, explore
+from raftproof import Deliver, Network, Send, Step, System, check, describe, eventually
 from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 HEAD, MIDDLE, TAIL = range(3)
@@ -56,7 +56,7 @@ class Server:
 
 def chain_replication(wrong=False):
     clients = [Client((HEAD, "write", value), (TAIL, "read")) for value in (1, 2)]
-    return System([Server(wrong)] * 3 + clients, Network.ORDERED, lossy=False, scenario=RecordCalls())
+    return System([Server(wrong)] * 3 + clients, Network.FIFO, lossy=False, scenario=RecordCalls())
 
 
 def all_answered(states, ghost):
@@ -70,4 +70,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(explore(chain_replication("--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(chain_replication("--wrong" in sys.argv), PROPERTIES)))

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
-from raftproof import FORBID, Deliver, Network, Send, Step, System, describe, eventually, explore
+from raftproof import FORBID, Deliver, Network, Send, Step, System, check, describe, eventually
 
 SERVERS = 3
 
@@ -78,4 +78,4 @@ def election(collisions):
 PROPERTIES = [eventually("A leader is elected", leads)]
 
 if __name__ == "__main__":
-    print(describe(explore(election(float("inf") if "--wrong" in sys.argv else 3), PROPERTIES)))
+    print(describe(check(election(float("inf") if "--wrong" in sys.argv else 3), PROPERTIES)))

@@ -9,7 +9,7 @@ With --wrong, the storage does not check the tokens, and an update is lost.
 import sys
 from dataclasses import dataclass
 
-from raftproof import DEFER, Deliver, Network, Send, Step, System, always, describe, explore, leads_to, sometimes
+from raftproof import DEFER, Deliver, Network, Send, Step, System, always, check, describe, leads_to, sometimes
 
 LOCK, STORAGE = 0, 1
 
@@ -91,4 +91,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(explore(lease_lock(wrong="--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(lease_lock(wrong="--wrong" in sys.argv), PROPERTIES)))

@@ -9,7 +9,7 @@ Stateright's example, which has 16,668 states for two clients, and 1,194,428 for
 import sys
 from typing import NamedTuple
 
-from raftproof import DEFER, Network, Send, Step, System, describe, explore
+from raftproof import DEFER, Network, Send, Step, System, check, describe
 from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 SERVERS, QUORUM = 3, 2
@@ -92,4 +92,4 @@ def paxos(clients=2, wrong=False):
 PROPERTIES = [linearizable(Register()), answered("read")]
 
 if __name__ == "__main__":
-    print(describe(explore(paxos(wrong="--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(paxos(wrong="--wrong" in sys.argv), PROPERTIES)))

@@ -8,7 +8,7 @@ With --wrong, the primary answers reads without asking the backup. It may have b
 import sys
 from typing import NamedTuple
 
-from raftproof import DEFER, Network, Send, Step, System, describe, explore
+from raftproof import DEFER, Network, Send, Step, System, check, describe
 from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
 
@@ -81,4 +81,4 @@ def primary_backup(wrong=False):
 PROPERTIES = [linearizable(Register()), answered("read")]
 
 if __name__ == "__main__":
-    print(describe(explore(primary_backup("--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(primary_backup("--wrong" in sys.argv), PROPERTIES)))

@@ -7,7 +7,7 @@ TLC and Stateright count 288 states for three resource managers, and 8,832 for f
 
 from typing import NamedTuple
 
-from raftproof import Deliver, Send, Step, System, always, describe, explore, sometimes
+from raftproof import Deliver, Send, Step, System, always, check, describe, sometimes
 
 
 class Transaction(NamedTuple):
@@ -46,7 +46,7 @@ class ResourceManager:
         return Step("prepared", [Send(0, "prepared")]) if input == "prepare" else Step("aborted")
 
 
-def relabel(value, names):
+def permute(value, names):
     """Rename the resource managers. Only the transaction contains their pids."""
     if isinstance(value, Transaction):
         return value._replace(prepared=frozenset(names[pid] for pid in value.prepared))
@@ -56,7 +56,7 @@ def relabel(value, names):
 def two_phase_commit(resources=3, needed=None):
     """Return the system. A correct manager needs all resources to be prepared."""
     manager = TransactionManager(resources, needed or resources)
-    return System([manager, *[ResourceManager()] * resources], relabel=relabel)
+    return System([manager, *[ResourceManager()] * resources], permute=permute)
 
 
 PROPERTIES = [
@@ -66,4 +66,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(explore(two_phase_commit(), PROPERTIES, mode="exact")))
+    print(describe(check(two_phase_commit(), PROPERTIES, mode="exact")))

@@ -1,42 +1,70 @@
-"""Check, prove and judge: the engines of raftproof."""
+"""Check models, prove quorum rules, and judge other implementations of Raft.
 
-from raftproof.engine import (
-    Counterexample,
-    Faults,
-    Progress,
-    Result,
-    Simulation,
-    TooManyStatesError,
-    VerificationError,
-    explore,
-    simulate,
-    state_graph,
-)
-from raftproof.model import (
-    DEFER,
-    FORBID,
-    START,
-    Deliver,
-    ModelError,
-    Network,
-    NoticingScenario,
-    Process,
-    Property,
-    Scenario,
-    Send,
-    Step,
-    System,
-    always,
-    always_step,
-    eventually,
-    leads_to,
-    no_deadlock,
-    recoverable,
-    sometimes,
-)
-from raftproof.report import assert_holds, describe
-from raftproof.report.web import explorer, html_report
+>>> import raftproof
+>>> class Counter(raftproof.Process):
+...     def initial(self, pid):
+...         return 0
+...
+...     def inputs(self, state):
+...         return ["tick"] if state < 3 else []
+...
+...     def step(self, state, input):
+...         return raftproof.Step(state + 1 if input == "tick" else state)
+>>> small = raftproof.always("small", lambda state: state < 3)
+>>> raftproof.check(raftproof.System([Counter()]), [small]).verdict
+'violated'
+
+The names of this module are the public API. Each is imported on its first use: pytest loads this package in every run
+for its plugin, and a server must not load numpy or Z3.
+"""
+
+from importlib import import_module
+from typing import TYPE_CHECKING, Any
+
+from raftproof.errors import FormatError, ModelError, RaftproofError, UsageError
+from raftproof.verdict import Verdict
 from raftproof.version import __version__
+
+if TYPE_CHECKING:
+    from raftproof.conformance import judge_lockstep, judge_trace, replay_lockstep
+    from raftproof.engine import (
+        Counterexample,
+        Faults,
+        Progress,
+        Result,
+        Simulation,
+        TooManyStatesError,
+        VerificationError,
+        check,
+        simulate,
+        state_graph,
+    )
+    from raftproof.history import judge_history
+    from raftproof.judgement import Judgement
+    from raftproof.model import (
+        DEFER,
+        FORBID,
+        START,
+        Deliver,
+        Network,
+        NoticingScenario,
+        Process,
+        Property,
+        Scenario,
+        Send,
+        Step,
+        System,
+        always,
+        always_step,
+        eventually,
+        leads_to,
+        no_deadlock,
+        recoverable,
+        sometimes,
+    )
+    from raftproof.prove import check_quorum_rule, check_weights, prove_quorums, prove_raft
+    from raftproof.report import assert_holds, describe
+    from raftproof.report.web import explorer, html_report
 
 __all__ = [
     "DEFER",
@@ -45,12 +73,15 @@ __all__ = [
     "Counterexample",
     "Deliver",
     "Faults",
+    "FormatError",
+    "Judgement",
     "ModelError",
     "Network",
     "NoticingScenario",
     "Process",
     "Progress",
     "Property",
+    "RaftproofError",
     "Result",
     "Scenario",
     "Send",
@@ -58,20 +89,46 @@ __all__ = [
     "Step",
     "System",
     "TooManyStatesError",
+    "UsageError",
+    "Verdict",
     "VerificationError",
     "__version__",
     "always",
     "always_step",
     "assert_holds",
+    "check",
+    "check_quorum_rule",
+    "check_weights",
     "describe",
     "eventually",
-    "explore",
     "explorer",
     "html_report",
+    "judge_history",
+    "judge_lockstep",
+    "judge_trace",
     "leads_to",
     "no_deadlock",
+    "prove_quorums",
+    "prove_raft",
     "recoverable",
+    "replay_lockstep",
     "simulate",
     "sometimes",
     "state_graph",
 ]
+
+_PACKAGES = ("model", "engine", "report", "judgement", "history", "conformance", "prove", "report.web")
+"""Where to look for a public name; the packages that are slow to import come last."""
+
+
+def __getattr__(name: str) -> Any:
+    if name in __all__:
+        for package in _PACKAGES:
+            module = import_module(f"raftproof.{package}")
+            if hasattr(module, name):
+                return getattr(module, name)
+    raise AttributeError(f"module 'raftproof' has no attribute {name!r}")
+
+
+def __dir__() -> list[str]:
+    return sorted(__all__)

@@ -9,8 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
-from raftproof.engine.result import Progress
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 
 PROGRESS_SECONDS = 0.25
 
@@ -45,6 +44,22 @@ def used_memory() -> int:
 
 
 @dataclass(frozen=True)
+class Progress:
+    """Progress of an exploration; `note` names a slow task other than the exploration itself.
+
+    In covering mode, the figures restart with each `round`.
+    """
+
+    states: int
+    transitions: int
+    depth: int
+    frontier: int
+    seconds: float
+    note: str = ""
+    round: int = 1
+
+
+@dataclass(frozen=True)
 class Limits:
     """Limits of an exploration; None is no limit.
 
@@ -61,7 +76,7 @@ class Limits:
         for name, least in (("max_states", 1), ("max_depth", 0), ("max_seconds", 0), ("max_memory", 1)):
             value = getattr(self, name)
             if value is not None and not least <= value < math.inf:
-                raise ModelError(f"{name} must be at least {least}, not {value}")
+                raise UsageError(f"{name} must be at least {least}, not {value}")
 
 
 class LimitError(Exception):
@@ -93,7 +108,7 @@ class SearchClock:
 SEARCH_CLOCK = SearchClock()
 
 
-class Watch:
+class Budget:
     """Checks time and memory regularly, and reports progress."""
 
     def __init__(self, limits: Limits, progress: Callable[[Progress], None] | None) -> None:
@@ -105,7 +120,7 @@ class Watch:
         self._paused_at: float | None = None
         self.round = 1
 
-    def continue_from(self, earlier: "Watch") -> None:
+    def continue_from(self, earlier: "Budget") -> None:
         """Count the time of an earlier search too."""
         self._start, self._counted_from = earlier._start, earlier._counted_from
 

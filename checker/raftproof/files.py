@@ -3,7 +3,7 @@
 import os
 from pathlib import Path
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 
 MIB = 2**20
 
@@ -13,7 +13,7 @@ MAX_FILE_BYTES = 64 * MIB
 def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
     """Return the content of a file.
 
-    Raises ModelError if it cannot be read or has more than `max_bytes` bytes.
+    Raises UsageError if it cannot be read or has more than `max_bytes` bytes.
 
     The limit also covers endless devices. A FIFO without a writer is empty; one with a writer is read to its end.
     """
@@ -23,11 +23,11 @@ def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
             while len(content) <= max_bytes and (part := file.read(MIB)):
                 content += part
     except OSError as error:
-        raise ModelError(f"cannot read {path}: {error.strerror}") from error
+        raise UsageError(f"cannot read {path}: {error.strerror}") from error
     except ValueError as error:  # an invalid path, for example with NUL
-        raise ModelError(f"cannot read {str(path)!r}: {error}") from error
+        raise UsageError(f"cannot read {str(path)!r}: {error}") from error
     if len(content) > max_bytes:
-        raise ModelError(f"cannot read {path}: it has more than {max_bytes:,} bytes")
+        raise UsageError(f"cannot read {path}: it has more than {max_bytes:,} bytes")
     return bytes(content)
 
 

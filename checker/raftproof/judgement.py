@@ -1,28 +1,18 @@
-"""The answers of the oracle: accept, differs, reject or undecided, with their reasons and assumptions.
+"""The answers of the oracle: accept, differs, reject or inconclusive, with their reasons and assumptions.
 
-An accept covers everything that was read; nothing is skipped. The answer is undecided, with the reason, if a limit was
-reached or the recording has too little data.
+An accept covers everything that was read; nothing is skipped. The answer is inconclusive, with the reason, if a limit
+was reached or the recording has too little data.
 """
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, fields
-from typing import Any, Literal
+from typing import Any
 
-from raftproof.model import ModelError
-
-Answer = Literal["accept", "differs", "reject", "undecided"]
+from raftproof.verdict import Verdict
 
 UNSAFE_MEANS = (
     "unsafe: the proof needs the condition, so a longer run may break a promise; --allow accepts only its own name"
 )
-
-
-class UnreadableError(ModelError):
-    """Raised for an invalid or unreadable file: `what` is the error, `line` counts from 1 (0: the whole file)."""
-
-    def __init__(self, name: str, line: int, what: str) -> None:
-        super().__init__(f"{name}, line {line}: {what}" if line else f"{name}: {what}")
-        self.line, self.what = line, what
 
 
 @dataclass(frozen=True)
@@ -72,7 +62,7 @@ class Judgement:
 
     `checked` counts the judged events, in units of `unit` ("events", "operations", "steps"); on a reject, those before
     the rejected one. `against` names the specification, `differences` are those from it, and `why` is the reason if the
-    answer is undecided. `details` has further facts for the report, in order; a tuple has one line for each item.
+    answer is inconclusive. `details` has further facts for the report, in order; a tuple has one line for each item.
     """
 
     subject: str
@@ -87,16 +77,16 @@ class Judgement:
     differences: tuple[Difference, ...] = ()
 
     @property
-    def answer(self) -> Answer:
+    def verdict(self) -> Verdict:
         """The answer: a rejection counts more than a reason `why`, and that more than differences."""
         if self.rejection or self.why:
-            return "reject" if self.rejection else "undecided"
+            return "reject" if self.rejection else "inconclusive"
         return "accept" if all(difference.is_allowed for difference in self.differences) else "differs"
 
     @property
     def is_accepted(self) -> bool:
-        """Whether everything is allowed; False if undecided."""
-        return self.answer == "accept"
+        """Whether everything is allowed; False if inconclusive."""
+        return self.verdict == "accept"
 
     @property
     def unsafe(self) -> tuple[Difference, ...]:
@@ -117,7 +107,7 @@ class Judgement:
     def _lines(self) -> Iterator[str]:
         """Yield the report line by line; the first line has the answer."""
         rejection, counted = self.rejection, f"{self.checked:,} {self.unit}"
-        yield f"{self.answer.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
+        yield f"{self.verdict.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
         if rejection:
             yield f"  {rejection.event}"
             yield f"  breaks {rejection.rule}: {rejection.reason}"
@@ -146,7 +136,7 @@ class Judgement:
 def document_of(judgement: Judgement) -> dict[str, Any]:
     """Return the fields of a judgement for a JSON document."""
     return {
-        "verdict": judgement.answer,
+        "verdict": judgement.verdict,
         **{field.name: getattr(judgement, field.name) for field in fields(Judgement)},
         "why": judgement.why or None,
         "seconds": round(judgement.seconds, 3),

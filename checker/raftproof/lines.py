@@ -9,7 +9,7 @@ from itertools import chain
 from pathlib import Path
 from typing import IO, Any
 
-from raftproof.judgement import UnreadableError
+from raftproof.errors import FormatError
 
 MAX_LINE_BYTES = 16 * 2**20
 """Limit in bytes, so that an invalid file cannot fill the memory."""
@@ -47,19 +47,19 @@ class Lines:
         except OSError as error:
             raise self.error(f"cannot be read: {error.strerror}") from error
 
-    def error(self, what: str, line: int | None = None) -> UnreadableError:
+    def error(self, what: str, line: int | None = None) -> FormatError:
         """Return the error for the latest line, or for an earlier one."""
-        return UnreadableError(self.name, self.number if line is None else line, what)
+        return FormatError(self.name, self.number if line is None else line, what)
 
 
 @contextmanager
 def open_lines(name: str) -> Iterator[Lines]:
-    """Open a file, or stdin for "-", compressed with gzip or not. Raises UnreadableError if that fails."""
+    """Open a file, or stdin for "-", compressed with gzip or not. Raises FormatError if that fails."""
     with ExitStack() as files:
         try:
             stream: Any = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb"))
             if hasattr(stream, "peek") and stream.peek(2).startswith(b"\x1f\x8b"):
                 stream = files.enter_context(gzip.open(stream))
         except OSError as error:
-            raise UnreadableError(name, 0, f"cannot be read: {error.strerror}") from error
+            raise FormatError(name, 0, f"cannot be read: {error.strerror}") from error
         yield Lines("stdin" if name == "-" else name, stream)

@@ -17,43 +17,43 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable
     from pathlib import Path
 
-    from raftproof.conformance import Judgement
     from raftproof.history import ClientEvent
+    from raftproof.judgement import Judgement
 
 
 class Judge:
     """Judges histories and traces. On a reject, a difference or an invalid file, the test fails with the report.
 
-    It fails on an undecided answer, too, unless `allow_undecided`.
+    It fails on an inconclusive answer, too, unless `allow_inconclusive`.
     """
 
     def history(
-        self, source: str | Path | Iterable[ClientEvent], *, allow_undecided: bool = False, **options: Any
+        self, source: str | Path | Iterable[ClientEvent], *, allow_inconclusive: bool = False, **options: Any
     ) -> Judgement:
-        """Judge a history of clients, with the options of `raftproof.conformance.judge_history`."""
+        """Judge a history of clients, with the options of `raftproof.judge_history`."""
         __tracebackhide__ = True
-        from raftproof.conformance import judge_history
+        from raftproof.history import judge_history
 
-        return judged(lambda: judge_history(source, **options), allow_undecided)
+        return judged(lambda: judge_history(source, **options), allow_inconclusive)
 
-    def trace(self, file: str | Path, *, allow_undecided: bool = False, **options: Any) -> Judgement:
-        """Judge a trace of a cluster, with the options of `raftproof.conformance.judge_trace`."""
+    def trace(self, file: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> Judgement:
+        """Judge a trace of a cluster, with the options of `raftproof.judge_trace`."""
         __tracebackhide__ = True
         from raftproof.conformance import judge_trace
 
-        return judged(lambda: judge_trace(file, **options), allow_undecided)
+        return judged(lambda: judge_trace(file, **options), allow_inconclusive)
 
 
-def judged(judge: Callable[[], Judgement], allow_undecided: bool) -> Judgement:
+def judged(judge: Callable[[], Judgement], allow_inconclusive: bool) -> Judgement:
     """Return a judgement, or let the test fail with the report."""
     __tracebackhide__ = True
-    from raftproof.model import ModelError
+    from raftproof.errors import RaftproofError
 
     try:
         judgement = judge()
-    except ModelError as error:
+    except RaftproofError as error:
         pytest.fail(str(error), pytrace=False)
-    if not judgement.is_accepted and not (judgement.answer == "undecided" and allow_undecided):
+    if not judgement.is_accepted and not (judgement.verdict == "inconclusive" and allow_inconclusive):
         pytest.fail(str(judgement), pytrace=False)
     return judgement
 

@@ -23,7 +23,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, TypeVar
 
-from raftproof.model import ModelError
+from raftproof.errors import RaftproofError, UsageError
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -105,10 +105,10 @@ def call(
     """Execute a task in a worker; return its result or its exception."""
     try:
         if code() != expected:
-            raise ModelError(f"the worker on {os.uname().nodename} has another version of raftproof or of the rules")
+            raise UsageError(f"the worker on {os.uname().nodename} has another version of raftproof or of the rules")
         return function(item), None
-    except ModelError as error:
-        return None, ModelError(str(error))  # not all subclasses can be unpickled
+    except RaftproofError as error:
+        return None, RaftproofError(str(error))  # not all subclasses can be unpickled
     except Exception as error:
         error.add_note(f"in a worker: {traceback.format_exc()}")
         return None, error
@@ -187,7 +187,7 @@ class RayTasks(RemoteTasks):
 def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> Iterator[Tasks]:
     """Connect to Ray: an address, "auto", or "local[:WORKERS]" for a new cluster. None is this process.
 
-    `code` must return the same hash on all workers. Raises ModelError if Ray is not installed, or does not answer.
+    `code` must return the same hash on all workers. Raises UsageError if Ray is not installed, or does not answer.
     """
     if address is None:
         yield Tasks()
@@ -198,7 +198,7 @@ def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> It
     elif address != "auto":
         require_reachable(address)
     if not find_spec("ray"):
-        raise ModelError("--ray needs the extra distributed: pip install '.[distributed]' in the folder of raftproof")
+        raise UsageError("--ray needs the extra distributed: pip install '.[distributed]' in the folder of raftproof")
     os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
     ray = import_module("ray")
     try:
@@ -206,21 +206,21 @@ def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> It
             try:
                 ray.init(**options, logging_level="ERROR")
             except (OSError, ValueError, RuntimeError, ImportError) as error:
-                raise ModelError(f"cannot use --ray {address}: {error}") from error
+                raise UsageError(f"cannot use --ray {address}: {error}") from error
             yield RayTasks(ray, code, shares_memory=bool(local))
     finally:
         ray.shutdown()
 
 
 def require_reachable(address: str) -> None:
-    """Raise ModelError at once: Ray would try for many minutes."""
+    """Raise UsageError at once: Ray would try for many minutes."""
     found = re.fullmatch(r"(?:ray://)?([\w.-]+):(\d{1,5})", address)
     if not found or found[1] == "local":
-        raise ModelError(f"invalid --ray {address!r}: expected HOST:PORT, auto, local or local:WORKERS")
+        raise UsageError(f"invalid --ray {address!r}: expected HOST:PORT, auto, local or local:WORKERS")
     try:
         with socket.create_connection((found[1], int(found[2])), timeout=10) as connection:
             connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
             if not os.environ.get("RAY_USE_TLS") and connection.recv(1) != b"\0":  # a short frame of HTTP/2
                 raise ConnectionError("expected the port of the head, usually 6379")
     except (OSError, UnicodeError) as error:
-        raise ModelError(f"cannot connect to --ray {address}: {error}") from error
+        raise UsageError(f"cannot connect to --ray {address}: {error}") from error

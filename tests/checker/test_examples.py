@@ -30,7 +30,7 @@ MODES = pytest.mark.parametrize("mode", ["exact", pytest.param("reference", mark
 def run(mode: Any, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Callable[..., str]:
     def output_of(name: str, *arguments: str) -> str:
         monkeypatch.setattr(sys, "argv", [name, *arguments])
-        monkeypatch.setattr(raftproof, "explore", partial(raftproof.explore, mode=mode))
+        monkeypatch.setattr(raftproof, "check", partial(raftproof.check, mode=mode))
         runpy.run_path(str(ROOT / "examples" / f"{name}.py"), run_name="__main__")
         return capsys.readouterr().out
 

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.conformance import UnreadableError, judge_history
+from raftproof.errors import FormatError
+from raftproof.history import judge_history
 from tests.conftest import ROOT
 from tests.support.fuzzing import fuzz
 
@@ -21,4 +22,4 @@ def test_histories(form: str, tmp_path: Path) -> None:
         str(judge_history(file, format=form, max_configurations=5_000))
 
     samples = [path.read_bytes() for path in sorted(HISTORIES.glob(f"*{ENDINGS[form]}")) if path.stem[:4] != "true"]
-    fuzz(judge, samples, (UnreadableError,))
+    fuzz(judge, samples, (FormatError,))

@@ -6,11 +6,11 @@ from typing import Any
 
 import msgspec
 
-from raftproof.conformance import UnreadableError
 from raftproof.conformance.lockstep import schedules
 from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer, replay_peer
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.errors import FormatError
 from raftproof.raft import MUTANTS
 from tests.support.fuzzing import fuzz
 
@@ -28,7 +28,7 @@ def test_saved_schedules(tmp_path: Path) -> None:
     for name in ("half-rounded-down", "never-persist-vote"):
         judge_peer(ReferencePeer(MUTANTS[name].variant, name), LockstepPlan(seed=1), file)
         samples.append(file.read_bytes())
-    fuzz(replay, samples, (UnreadableError, AdapterError))
+    fuzz(replay, samples, (FormatError, AdapterError))
 
 
 class Recorder(ReferencePeer):

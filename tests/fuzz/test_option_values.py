@@ -5,7 +5,7 @@ from collections.abc import Callable
 import pytest
 
 from raftproof.cli import options
-from raftproof.model import ModelError
+from raftproof.errors import RaftproofError
 from raftproof.prove.quorum.rule_text import RuleText
 from tests.support.fuzzing import fuzz
 
@@ -28,4 +28,4 @@ OPTIONS: dict[str, tuple[Callable[[str], object], tuple[bytes, ...]]] = {
 @pytest.mark.parametrize("name", OPTIONS)
 def test_option_values(name: str) -> None:
     read, samples = OPTIONS[name]
-    fuzz(lambda data: read(data.decode(errors="surrogateescape")), samples, (ModelError, ZeroDivisionError))
+    fuzz(lambda data: read(data.decode(errors="surrogateescape")), samples, (RaftproofError, ZeroDivisionError))

@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from raftproof.cli.main import main
-from raftproof.model import ModelError
+from raftproof.errors import RaftproofError
 from raftproof.report import counterexample_file
 from tests.support.fuzzing import fuzz
 
@@ -19,4 +19,4 @@ def test_saved_behaviours(tmp_path: Path) -> None:
 
     samples = [path.read_bytes() for path in tmp_path.glob("*.json") if not path.name.endswith(".itf.json")]
     assert samples
-    fuzz(read, samples, (ModelError,))
+    fuzz(read, samples, (RaftproofError,))

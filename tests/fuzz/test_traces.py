@@ -7,10 +7,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from raftproof.conformance import UnreadableError, judge_trace
+from raftproof.conformance import judge_trace
 from raftproof.conformance.lockstep.api import LockstepPlan, drive
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
 from raftproof.conformance.trace.api import FormatName
+from raftproof.errors import FormatError
 from tests.conftest import ROOT, THOROUGH
 from tests.support.extreme_numbers import changed_values
 from tests.support.fuzzing import fuzz
@@ -43,7 +44,7 @@ def test_traces(form: FormatName, tmp_path: Path) -> None:
         file.write_bytes(data)
         str(judge_trace(file, form))
 
-    fuzz(judge, samples(form), (UnreadableError,))
+    fuzz(judge, samples(form), (FormatError,))
 
 
 @pytest.mark.parametrize("form", ["raftproof", "etcd"])
@@ -59,5 +60,5 @@ def test_extreme_numbers_in_traces(form: FormatName, tmp_path: Path) -> None:
         for changed in islice(changed_values(value), 0, None, EVERY):
             file = tmp_path / "trace"
             file.write_bytes(b"\n".join([*lines[:position], msgspec.json.encode(changed), *lines[position + 1 :]]))
-            with suppress(UnreadableError):
+            with suppress(FormatError):
                 str(judge_trace(file, form))

@@ -130,9 +130,7 @@ def test_a_torn_step_of_the_same_term_leaves_the_role() -> None:
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 
 
-@pytest.mark.parametrize(
-    ("network", "name"), [("lossy-duplicating", "any"), ("unordered", "at-most-once"), ("ordered", "fifo")]
-)
+@pytest.mark.parametrize(("network", "name"), [("duplicating", "any"), ("unordered", "at-most-once"), ("fifo", "fifo")])
 def test_a_walk_is_written_as_a_trace(network: str, name: str, tmp_path: Path) -> None:
     file = tmp_path / "deep" / "walk.jsonl"
     arguments = [
@@ -180,7 +178,7 @@ WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers"
     [
         ["--seed", "6", "--servers", "5"],
         ["--seed", "12", "--servers", "3", "--torn-steps", "--forwarding"],
-        ["--seed", "5", "--servers", "3", "--network", "ordered"],
+        ["--seed", "5", "--servers", "3", "--network", "fifo"],
     ],
     ids=" ".join,
 )
@@ -218,4 +216,4 @@ def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) ->
     judgement = judge_trace(file, strict=True)
     assert judgement.rejection is not None
     assert judgement.rejection.rule == REJECTED[mutant]
-    assert judge_trace(file).answer in ("reject", "differs")
+    assert judge_trace(file).verdict in ("reject", "differs")

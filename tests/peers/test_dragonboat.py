@@ -18,7 +18,7 @@ def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", dragonboat()), seed=1).answer == "reject"
+    assert judge_lockstep(with_fault("forget-term", dragonboat()), seed=1).verdict == "reject"
 
 
 @pytest.mark.parametrize("knows_promotion", [True, False])

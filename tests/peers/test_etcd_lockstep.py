@@ -111,10 +111,10 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     command = [str(etcd_raft), "lockstep", "-message-size", "0", "-fault", fault]
     for seed in (1, 2):
         judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="at-most-once")
-        assert judgement.answer in ("reject", "differs"), f"seed {seed}: {judgement}"
+        assert judgement.verdict in ("reject", "differs"), f"seed {seed}: {judgement}"
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(etcd_raft: Path, option: str) -> None:
     command = [str(etcd_raft), "lockstep", *OPTIONS[option]]
-    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command)]) == 0
+    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0

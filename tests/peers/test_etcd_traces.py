@@ -130,7 +130,7 @@ def test_every_fault_is_found(etcd_raft: Path, tmp_path: Path, fault: str) -> No
     for seed in SEEDS:
         honest, trace = (recording(etcd_raft, seed, features, "-fault", name) for name in ("", fault))
         judgement = judge_trace(written(trace, tmp_path), format="etcd")
-        assert judgement.answer == ("accept" if trace == honest else "reject"), f"seed {seed}: {judgement}"
+        assert judgement.verdict == ("accept" if trace == honest else "reject"), f"seed {seed}: {judgement}"
         different += trace != honest
     assert different >= 2
 

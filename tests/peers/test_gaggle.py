@@ -26,13 +26,13 @@ def test_an_injected_fault_is_noticed(peer: Sequence[str]) -> None:
 
 def test_three_servers_differ(peer: Sequence[str]) -> None:
     judgement = judge_lockstep(peer, steps=400, seed=1)
-    assert judgement.answer == "differs", str(judgement)
+    assert judgement.verdict == "differs", str(judgement)
     assert judgement.unsafe, str(judgement)
 
 
 def test_five_servers_are_rejected(peer: Sequence[str]) -> None:
     judgement = judge_lockstep(peer, 5, seed=1)
-    assert judgement.answer == "reject", str(judgement)
+    assert judgement.verdict == "reject", str(judgement)
     assert judgement.rejection.rule == "Acknowledged Entries Stay"
 
 

@@ -19,7 +19,7 @@ def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
 
 def test_a_fault_is_found() -> None:
     judgement = judge_lockstep(with_fault("drop-vote", adapter("microraft")), seed=1)
-    assert judgement.answer == "reject", str(judgement)
+    assert judgement.verdict == "reject", str(judgement)
 
 
 def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:

@@ -16,12 +16,12 @@ def test_it_differs_only_in_known_conditions(servers: int) -> None:
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
     judgement = judge_lockstep(crate("noraft", "--compact"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
-    assert judgement.answer == "differs"
+    assert judgement.verdict == "differs"
     assert "unsafe: change-before-an-own-commit" in str(judgement).splitlines()[0]
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", crate("noraft")), seed=1).answer == "reject"
+    assert judge_lockstep(with_fault("forget-term", crate("noraft")), seed=1).verdict == "reject"
 
 
 def test_a_second_vote_in_a_term_goes_to_the_elected_leader() -> None:

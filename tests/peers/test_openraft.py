@@ -15,7 +15,7 @@ def test_it_differs_only_in_known_conditions(servers: int) -> None:
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", crate("openraft")), seed=1).answer == "reject"
+    assert judge_lockstep(with_fault("forget-term", crate("openraft")), seed=1).verdict == "reject"
 
 
 def test_a_leader_can_continue_its_term_after_a_restart() -> None:

@@ -197,7 +197,7 @@ def test_it_is_right_without_them(command: Command) -> None:
 @pytest.mark.parametrize("seed", [1, 2])
 def test_the_old_version_is_rejected_with_a_short_schedule(command: Command, seed: int) -> None:
     judgement = judge_lockstep(command(OLD), steps=2000, seed=seed, runs=20)
-    assert judgement.answer == "reject"
+    assert judgement.verdict == "reject"
     assert len([name for name in judgement.details if name.startswith("  ")]) < 25, str(judgement)
 
 
@@ -214,9 +214,9 @@ def test_the_newest_version_is_accepted_without_late_answers(
 def test_every_lie_is_found(command: Command, fault: str) -> None:
     peer = command(NEW, "--journal", "--discard-late-answers")
     judgement = judge_lockstep([sys.executable, FAULTY, fault, *peer], steps=2000, seed=1, runs=20)
-    assert judgement.answer in ("reject", "differs"), str(judgement)
+    assert judgement.verdict in ("reject", "differs"), str(judgement)
 
 
 def test_the_adapter_passes_the_questions(command: Command) -> None:
-    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command(NEW, "--journal"))]) == 0
-    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command(NEW))]) == 3  # cannot crash
+    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command(NEW, "--journal"))]) == 0
+    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command(NEW))]) == 3  # cannot crash

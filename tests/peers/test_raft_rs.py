@@ -93,10 +93,10 @@ def test_it_is_accepted(raft_rs: Path, option: str, servers: int) -> None:
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_lie_is_found(raft_rs: Path, fault: str) -> None:
     judgement = judge_lockstep([sys.executable, FAULTY, fault, str(raft_rs)], steps=2000, seed=1, runs=20)
-    assert judgement.answer in ("reject", "differs"), str(judgement)
+    assert judgement.verdict in ("reject", "differs"), str(judgement)
 
 
 @pytest.mark.parametrize("option", OPTIONS)
 def test_the_adapter_passes_the_questions(raft_rs: Path, option: str) -> None:
     command = [str(raft_rs), *OPTIONS[option]]
-    assert main(["judge", "lockstep", "--check-adapter", "--peer", shlex.join(command)]) == 0
+    assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0

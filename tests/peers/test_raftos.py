@@ -26,7 +26,7 @@ def test_an_injected_fault_is_noticed(peer: Sequence[str]) -> None:
 
 def test_it_is_rejected(peer: Sequence[str]) -> None:
     judgement = judge_lockstep(peer, seed=1)
-    assert judgement.answer == "reject", str(judgement)
+    assert judgement.verdict == "reject", str(judgement)
     assert judgement.rejection.rule == "One Vote a Term"
 
 

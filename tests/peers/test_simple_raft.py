@@ -13,7 +13,7 @@ def test_it_is_accepted(servers: int) -> None:
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("drop-vote", crate("simple-raft")), seed=1).answer == "reject"
+    assert judge_lockstep(with_fault("drop-vote", crate("simple-raft")), seed=1).verdict == "reject"
 
 
 def test_a_cluster_with_bounded_logs_does_not_recover() -> None:

@@ -21,13 +21,13 @@ def test_snapshots_differ_harmlessly() -> None:
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
     actions = ["RefuseAppendEntries", "AdvanceCommitIndex"]
     judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, spares=2, allow=actions)
-    assert judgement.answer == "differs", str(judgement)
+    assert judgement.verdict == "differs", str(judgement)
     assert [difference.condition for difference in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
 
 
 def test_a_fault_is_found() -> None:
     judgement = judge_lockstep(with_fault("drop-vote", adapter("sofa_jraft")), seed=1)
-    assert judgement.answer == "reject", str(judgement)
+    assert judgement.verdict == "reject", str(judgement)
 
 
 @pytest.mark.parametrize("restarts", [False, True])

@@ -31,8 +31,8 @@ HELP = {
     "saved_commits": "Servers may also restart with a commit index that they had before.",
     "batch": "Maximum number of entries in one AppendEntries.",
     "batch_bytes": "Maximum size of the commands in one AppendEntries. A command has 2 bytes.",
-    "network": "lossy-duplicating: messages may be lost, repeated, reordered; unordered; ordered (FIFO).",
-    "lossy": "Whether unordered and ordered networks may lose messages.",
+    "network": "duplicating: messages may be lost, repeated, reordered; unordered; fifo.",
+    "lossy": "Whether unordered and fifo networks may lose messages.",
 }
 
 

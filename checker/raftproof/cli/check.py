@@ -8,16 +8,17 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.budget import Limits, available_cores, default_memory
+from raftproof.budget import Limits, Progress, available_cores, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, with_bounds
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import progress_on_stderr, require_folder, require_writable, write_file
 from raftproof.cli.results import LABELS, report
 from raftproof.cli.suite import explorations_with, print_suite, report_suite
-from raftproof.engine import MODES, Mode, Progress, Result, TooManyStatesError, state_graph
+from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
 from raftproof.engine.partitions import Cell, Division
-from raftproof.model import Kind, ModelError, Network, Property, System
+from raftproof.errors import UsageError
+from raftproof.model import Kind, Network, Property, System
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.partitions import RaftCheck
@@ -36,7 +37,7 @@ GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 ModeOption = Annotated[
     str | None,
     o.option(
-        "covering: skip states that allow no more than another state (the default; only for lossy-duplicating "
+        "covering: skip states that allow no more than another state (the default; only for duplicating "
         "networks). exact: visit every state and find shortest counterexamples (the default for other networks). "
         "merging: explore similar states together, and use covering if a property may be violated (the default for "
         "the suite, --changes and --pre-vote). reference: the simplest algorithm, slow.",
@@ -96,7 +97,7 @@ def check(
       raftproof check
       raftproof check --rules my_rules:MyRaft
       raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
-      raftproof check --servers 2 --network ordered
+      raftproof check --servers 2 --network fifo
       raftproof check --mutant vote-for-whoever-asks-first --property "Leader Completeness" --save found
       raftproof check --servers 2 --terms 1 --mode exact --graph states.dot
       raftproof check --entries 1 --crashes 0 --compactions 1
@@ -128,7 +129,7 @@ def check(
     with progress_on_stderr("check") as progress:
         size = save_graph(graph, system, properties, symmetry, graph_max_states, progress) if graph else ""
         is_divided = bool(max_memory or checkpoint) or cells is not None or ray is not None
-        whole = None if is_divided else problem.explore((), workers=workers, progress=progress, **asdict(stops))
+        whole = None if is_divided else problem.check((), workers=workers, progress=progress, **asdict(stops))
     result = whole or explore_in_cells(problem, stops, workers, cells, checkpoint, ray)
     report(result, bounds, mutant, json, save)
     if graph and json != "-":
@@ -139,9 +140,9 @@ def check(
 class CheckWithProgress(RaftCheck):
     """A check whose cells report their progress from their own processes."""
 
-    def explore(self, cell: Cell, **options: Any) -> Result:
+    def check(self, cell: Cell, **options: Any) -> Result:
         with progress_on_stderr(f"check ({self.name(cell)})", may_redraw=False) as progress:
-            return super().explore(cell, **{"progress": progress} | options)
+            return super().check(cell, **{"progress": progress} | options)
 
 
 def explore_in_cells(
@@ -159,23 +160,23 @@ def explore_in_cells(
 def tasks_for(workers: int | None, ray: str | None) -> AbstractContextManager[Tasks]:
     require_count("--workers", workers)
     if ray and workers:
-        raise ModelError("--workers cannot be combined with --ray: give --ray local:WORKERS")
+        raise UsageError("--workers cannot be combined with --ray: give --ray local:WORKERS")
     return nullcontext(LocalTasks(workers or available_cores())) if ray is None else tasks_on(ray)
 
 
 def require_count(option: str, number: int | None) -> None:
     if number is not None and not 1 <= number <= MAX_CELLS:
-        raise ModelError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
+        raise UsageError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
 
 
 def require_bounds_for(options: dict[str, object]) -> None:
     for option, value in options.items():
         if value is not None:
-            raise ModelError(f"{option} is for one exploration, not for the suite: give a bound, such as --servers 3")
+            raise UsageError(f"{option} is for one exploration, not for the suite: give a bound, such as --servers 3")
 
 
 def default_mode(bounds: Bounds) -> Mode:
-    if bounds.network is not Network.LOSSY_DUPLICATING:
+    if bounds.network is not Network.DUPLICATING:
         return "exact"
     return "merging" if bounds.changes or bounds.pre_vote else "covering"
 
@@ -183,25 +184,25 @@ def default_mode(bounds: Bounds) -> Mode:
 def chosen(properties: Iterable[Property], names: Sequence[str] | None) -> list[Property]:
     """Return the named properties, by default all; always include the witnesses, so that nothing holds vacuously.
 
-    Raises ModelError for an unknown name.
+    Raises UsageError for an unknown name.
     """
     known = {checked.name: checked for checked in properties}
     for name in names or ():
         if name not in known:
-            raise ModelError(f"there is no property {name!r} within these bounds; there are: {', '.join(known)}")
+            raise UsageError(f"there is no property {name!r} within these bounds; there are: {', '.join(known)}")
     return [p for p in known.values() if not names or p.name in names or p.kind is Kind.SOMETIMES]
 
 
 def require_graph(target: Path | None, mode: Mode, max_states: int) -> None:
-    """Raise ModelError if a graph cannot be made in this mode, or not written to the file."""
+    """Raise UsageError if a graph cannot be made in this mode, or not written to the file."""
     if target is None:
         return
     if target.suffix.lower() not in GRAPH_WRITERS:
-        raise ModelError(f"--graph {target}: the name has to end in one of {', '.join(GRAPH_WRITERS)}")
+        raise UsageError(f"--graph {target}: the name has to end in one of {', '.join(GRAPH_WRITERS)}")
     if mode != "exact":
-        raise ModelError(f"--graph needs --mode exact, which visits every state and transition; this is {mode} mode")
+        raise UsageError(f"--graph needs --mode exact, which visits every state and transition; this is {mode} mode")
     if max_states < 1:
-        raise ModelError(f"--graph-max-states must be at least 1, not {max_states}")
+        raise UsageError(f"--graph-max-states must be at least 1, not {max_states}")
     require_writable(str(target))
 
 
@@ -213,11 +214,11 @@ def save_graph(
     max_states: int,
     progress: Callable[[Progress], None],
 ) -> str:
-    """Write the state graph; return its size in words. Raises ModelError if it has too many states."""
+    """Write the state graph; return its size in words. Raises UsageError if it has too many states."""
     try:
         graph = state_graph(system, properties, symmetry=symmetry, max_states=max_states, progress=progress)
     except TooManyStatesError as error:
-        raise ModelError(
+        raise UsageError(
             f"the graph may have {counted(max_states, 'state')}, but there are more, {error.states:,} so far: "
             "allow more with --graph-max-states, or choose smaller bounds"
         ) from error

@@ -22,7 +22,7 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import INTERNAL_ERROR, USAGE_ERROR
 from raftproof.cli.output import require_folder, temporary_folder
 from raftproof.cli.serve import server_modules
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 
 LEADER_TIMEOUT_S = 30.0
 
@@ -66,9 +66,9 @@ def cluster(
       raftproof cluster --servers 5 --data-dir my-cluster
     """
     if not 1 <= servers <= MAX_SERVERS:
-        raise ModelError(f"--servers must be from 1 to {MAX_SERVERS}, not {servers}")
+        raise UsageError(f"--servers must be from 1 to {MAX_SERVERS}, not {servers}")
     ports = ports_of(servers, client_port, peer_port, port_spacing)
-    server_modules("server")
+    server_modules("process")
     if data_dir is not None:
         require_data_of(data_dir, servers)
     require_folder(data_dir, "--data-dir")
@@ -97,15 +97,15 @@ def cluster(
 
 
 def ports_of(servers: int, client_port: int, peer_port: int, spacing: int) -> list[tuple[int, int]]:
-    """Return each server's ports, for clients and for other servers. Raises ModelError for invalid or equal ports."""
+    """Return each server's ports, for clients and for other servers. Raises UsageError for invalid or equal ports."""
     ports = [(client_port + n * spacing, peer_port + n * spacing) for n in range(servers)]
     all_ports = [port for pair in ports for port in pair]
     given = f"--client-port {client_port}, --peer-port {peer_port}, --port-spacing {spacing}"
     for port in all_ports:
         if not 1 <= port <= 65535:
-            raise ModelError(f"{given}: {servers} servers need port {port}, but ports are from 1 to 65535")
+            raise UsageError(f"{given}: {servers} servers need port {port}, but ports are from 1 to 65535")
         if all_ports.count(port) > 1:
-            raise ModelError(f"{given}: {servers} servers need port {port} twice, but each server needs two of its own")
+            raise UsageError(f"{given}: {servers} servers need port {port} twice, but each server needs two of its own")
     return ports
 
 
@@ -114,8 +114,8 @@ def names_of(servers: int) -> list[str]:
 
 
 def require_data_of(folder: Path, servers: int) -> None:
-    """Raise ModelError if a folder has the data of a cluster of another size: a cluster's members are fixed."""
-    (configuration,) = server_modules("configuration")
+    """Raise UsageError if a folder has the data of a cluster of another size: a cluster's members are fixed."""
+    (configuration,) = server_modules("config.options")
     token = configuration.ServerOptions().initial_cluster_token
     sizes = {f"{configuration.id_of(token, *names_of(size)):x}": size for size in range(1, MAX_SERVERS + 1)}
     for name in names_of(servers):
@@ -124,7 +124,7 @@ def require_data_of(folder: Path, servers: int) -> None:
         except DiskError:
             continue  # no data, or damaged data, which the server reports
         if size != servers:
-            raise ModelError(
+            raise UsageError(
                 f"--servers {servers}: {folder / name} belongs to a cluster of {size}, and the members of a cluster are"
                 f" fixed when it starts; give --servers {size}, or another --data-dir"
             )

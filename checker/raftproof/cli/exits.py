@@ -8,7 +8,7 @@ INTERRUPTED_BY_TYPER = 130
 EXIT_CODES = {
     **dict.fromkeys(("holds", "not violated", "proved", "accept"), 0),
     **dict.fromkeys(("violated", "refuted", "reject"), 1),
-    **dict.fromkeys(("inconclusive", "undecided"), INCONCLUSIVE),
+    "inconclusive": INCONCLUSIVE,
     "vacuous": 4,
     "differs": 5,
 }

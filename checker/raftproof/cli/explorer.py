@@ -11,9 +11,9 @@ from raftproof.cli import options as o
 from raftproof.cli.bounds import with_bounds
 from raftproof.cli.output import require_writable, write_file
 from raftproof.conformance.lockstep.schedules import read_schedule
+from raftproof.errors import UsageError
 from raftproof.files import read_file
 from raftproof.lines import open_lines
-from raftproof.model import ModelError
 from raftproof.raft import Bounds
 from raftproof.raft.rules import variant_name
 from raftproof.report import counterexample_file
@@ -58,7 +58,7 @@ def explorer(
     require_writable(html)
     bounds, kind, narrator = Bounds(**limits), kind_of(file) if file else None, None
     if file and (mutant or bounds != Bounds(**DEFAULTS) or (rules and kind != "counterexample")):
-        raise ModelError(f"{file} has its own rules and bounds: leave out these options")
+        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
     if file is None:
         narrator = RaftNarrator(bounds, variant_name(mutant, rules))
     elif kind == "counterexample":
@@ -80,15 +80,15 @@ def explorer(
 
 
 def kind_of(file: Path) -> str:
-    """Return the kind of a file, by the keys of its first line or of its whole content. Raises ModelError."""
+    """Return the kind of a file, by the keys of its first line or of its whole content. Raises UsageError."""
     if not file.is_file():
-        raise ModelError(f"cannot read {file}: expected a file")
+        raise UsageError(f"cannot read {file}: expected a file")
     with open_lines(str(file)) as lines:
         keys = keys_of(next(iter(lines), "")) or keys_of(read_file(file))
     for key, kind in (("schema", "counterexample"), ("trace", "schedule"), ("format", "trace"), ("tag", "etcd")):
         if key in keys:
             return kind
-    raise ModelError(
+    raise UsageError(
         f"cannot show {file}: expected a counterexample, a schedule or a trace; histories need judge history"
     )
 
@@ -102,7 +102,7 @@ def keys_of(text: str | bytes) -> set[str]:
 
 def recording_page(file: Path, kind: str | None, at: str | None) -> Page:
     if at is not None and (kind == "schedule" or not re.fullmatch(r"[1-9][0-9]{0,17}", at)):
-        raise ModelError(f"invalid --at {at!r}: expected the number of a step in a trace")
+        raise UsageError(f"invalid --at {at!r}: expected the number of a step in a trace")
     if kind == "schedule":
         return schedule_page(read_schedule(file))
     return trace_page(file, "etcd" if kind == "etcd" else "raftproof", int(at) if at else None)

@@ -8,7 +8,7 @@ from rich.table import Column, Table
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import progress_on_stderr, require_writable, stdout, write_document
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.bounds import counted
 from raftproof.raft.fault_tolerance import MORE_TERMS, RUNS, FailureTable, explore_failures, runs_with_changes
 from raftproof.raft.rules import variant_name, variant_named
@@ -61,7 +61,7 @@ def fault_tolerance(
     runs = runs_with_changes(changes) if changes else RUNS
     max_servers = max(runs) if max_servers is None else max_servers
     if max_servers not in runs:
-        raise ModelError(f"--max-servers must be from 1 to {max(runs)}, not {max_servers}")
+        raise UsageError(f"--max-servers must be from 1 to {max(runs)}, not {max_servers}")
     mutant = variant_name(mutant, rules)
     variant = variant_named(mutant)
     require_writable(json)

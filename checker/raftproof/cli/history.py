@@ -9,17 +9,16 @@ from xml.etree.ElementTree import Element, SubElement, indent, tostring
 
 import typer
 
-from raftproof.budget import default_memory
+from raftproof.budget import Progress, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
 from raftproof.cli.output import progress_on_stderr, require_writable, write_document, write_file
-from raftproof.engine import Progress
+from raftproof.errors import FormatError, UsageError
 from raftproof.history import UNKNOWN, HistoryJudgement
 from raftproof.history.catalogue import FORMATS, MODELS
 from raftproof.history.judge import MAX_CONFIGURATIONS, ValueText, judge_history
 from raftproof.history.transactions import ISOLATION_LEVELS
-from raftproof.judgement import Judgement, UnreadableError, document_of
-from raftproof.model import ModelError
+from raftproof.judgement import Judgement, document_of
 from raftproof.report.history_picture import picture as picture_of
 from raftproof.report.history_picture import require_picture
 
@@ -30,7 +29,7 @@ CONSISTENCY_HELP = (
     f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]"
 )
 
-WORST_FIRST = ("reject", "unreadable", "undecided", "differs", "accept")
+WORST_FIRST = ("reject", "unreadable", "inconclusive", "differs", "accept")
 
 FileReport = tuple[dict[str, Any], str]
 """The result for a file, as JSON and as text."""
@@ -49,7 +48,7 @@ def history(
         bool | None, o.option("Whether values are pairs [key value]. [default: as the history shows]")
     ] = None,
     max_configurations: Annotated[
-        int, o.option("Answer 'undecided' when the search has this many configurations in memory.")
+        int, o.option("Answer 'inconclusive' when the search has this many configurations in memory.")
     ] = MAX_CONFIGURATIONS,
     max_seconds: o.MaxSecondsOption = None,
     max_memory: o.MaxMemoryOption = None,
@@ -63,8 +62,8 @@ def history(
 
     A rejection names the operations that contradict each other. Several files get one line each, and a summary.
 
-    Exit codes: 0 accept, 1 reject, 2 invalid arguments or history, 3 undecided (a limit, or no evidence). For several
-    files, it is the first of 1, 2 and 3 that applies to any.
+    Exit codes: 0 accept, 1 reject, 2 invalid arguments or history, 3 inconclusive (a limit, or no evidence). For
+    several files, it is the first of 1, 2 and 3 that applies to any.
 
     \b
     Examples:
@@ -75,7 +74,7 @@ def history(
     require_picture(picture)
     require_writable(json, picture, junit)
     if picture and len(files) > 1:
-        raise ModelError(f"--picture draws one history: expected one FILE, not {len(files)}")
+        raise UsageError(f"--picture draws one history: expected one FILE, not {len(files)}")
     options = {"format": format, "model": model, "consistency": consistency, "independent": independent}
     memory, first = o.memory(max_memory) or default_memory(), UNKNOWN if initial is None else ValueText(initial)
     limits = {"max_configurations": max_configurations, "max_seconds": max_seconds, "max_memory": memory}
@@ -84,7 +83,7 @@ def history(
         return summarize(list(judge_all(files, judge, is_quiet=json == "-")), junit, json)
     try:
         judgement = judge(files[0])
-    except UnreadableError as error:
+    except FormatError as error:
         write_junit([unreadable(files[0], error)], junit)
         raise
     if picture:
@@ -113,14 +112,14 @@ def judge_all(files: Sequence[str], judge: Callable[[str], Judgement], is_quiet:
         try:
             judgement = judge(file)
             document, text = document_of(judgement), str(judgement)
-        except UnreadableError as error:
+        except FormatError as error:
             document, text = unreadable(file, error)
         if not is_quiet:
             typer.echo(text.partition("\n")[0])
         yield document, text
 
 
-def unreadable(file: str, error: UnreadableError) -> FileReport:
+def unreadable(file: str, error: FormatError) -> FileReport:
     return {"verdict": "unreadable", "subject": file, "why": str(error), "seconds": 0}, f"UNREADABLE: {error}"
 
 
@@ -136,7 +135,7 @@ def summarize(reports: Sequence[FileReport], junit: Path | None, json: str | Non
 
 
 def write_junit(reports: Sequence[FileReport], path: Path | None) -> None:
-    """Write a failure for each rejected history, and an error for each undecided or unreadable one."""
+    """Write a failure for each rejected history, and an error for each inconclusive or unreadable one."""
     if path is None:
         return
     suite = Element("testsuite", name="raftproof judge history", tests=str(len(reports)))
@@ -158,4 +157,4 @@ def report(judgement: Judgement, json: str | None) -> int:
     write_document("judge", document_of(judgement), json)
     if json != "-":
         typer.echo(str(judgement))
-    return EXIT_CODES[judgement.answer]
+    return EXIT_CODES[judgement.verdict]

@@ -25,8 +25,8 @@ from raftproof.conformance.trace.api import FORMATS as TRACE_FORMATS
 from raftproof.conformance.trace.api import judge_trace
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.conformance.trace.network import NETWORKS
+from raftproof.errors import UsageError
 from raftproof.judgement import Judgement
-from raftproof.model import ModelError
 from raftproof.raft.rules import code_of, variant_name, variant_options
 from raftproof.report.web.page import html
 from raftproof.report.web.recordings import schedule_page
@@ -35,9 +35,9 @@ from raftproof.tasks import tasks_on
 HELP = (
     "Judge another implementation: does its behaviour follow Raft?\n\n"
     "The answer is accept (everything that was read is allowed), reject (with the first impossible event and the "
-    "rule that it breaks), differs (steps that the specification does not know, but no broken promise) or undecided (a "
-    "limit was reached, or the recording has too little data).\n\n"
-    "Exit codes: 0 accept, 1 reject, 2 invalid arguments or unreadable file, 3 undecided, 5 differs, 70 internal error."
+    "rule that it breaks), differs (steps that the specification does not know, but no broken promise) or "
+    "inconclusive (a limit was reached, or the recording has too little data).\n\n"
+    "Exit codes: 0 accept, 1 reject, 2 invalid arguments or unreadable file, 3 inconclusive, 5 differs."
 )
 
 FileArgument = Annotated[str, typer.Argument(metavar="FILE", help='The recording; "-" reads stdin.')]
@@ -83,7 +83,7 @@ def trace(
 
     In the format etcd, the first difference is rejected.
 
-    Exit codes: 0 accept, 1 reject, 2 invalid arguments or unreadable file, 3 undecided, 5 differs.
+    Exit codes: 0 accept, 1 reject, 2 invalid arguments or unreadable file, 3 inconclusive, 5 differs.
 
     \b
     Examples:
@@ -101,8 +101,8 @@ def trace(
 
 
 def lockstep(
-    peer: Annotated[
-        str | None, o.option("Command that starts the adapter (docs/guides/lockstep.md).", "COMMAND")
+    command: Annotated[
+        str | None, typer.Option("--adapter", help="Command that starts the adapter.", metavar="COMMAND")
     ] = None,
     check: CheckAdapterOption = False,
     rules: o.RulesOption = None,
@@ -117,7 +117,7 @@ def lockstep(
     ray: o.RayOption = None,
     network: NetworkOption = None,
     max_seconds: o.MaxSecondsOption = None,
-    answer_seconds: Annotated[
+    timeout: Annotated[
         float, o.option("Timeout for one answer of the peer. Time in which it waits for a CPU does not count.")
     ] = RESPONSE_TIMEOUT_S,
     save: Annotated[
@@ -137,29 +137,30 @@ def lockstep(
     requests then search for a schedule in which they do harm. The report compares the number of elections, writes and
     restarts with the reference implementation's, because a peer that does nothing breaks no rule.
 
-    Exit codes: 0 accept, 1 reject, 2 invalid arguments or an adapter that breaks the protocol, 3 undecided, 5 differs.
+    Exit codes: 0 accept, 1 reject, 2 invalid arguments or an adapter that breaks the protocol, 3 inconclusive, 5
+    differs.
 
     \b
     Examples:
-      raftproof judge lockstep --peer "python -m raftproof.conformance.lockstep.reference_adapter" --seed 1
-      raftproof judge lockstep --peer ./adapter --servers 5 --steps 20000 --network at-most-once --save found.json
-      raftproof judge lockstep --peer ./adapter --replay found.json
+      raftproof judge lockstep --adapter "python -m raftproof.conformance.lockstep.reference_adapter" --seed 1
+      raftproof judge lockstep --adapter ./adapter --servers 5 --steps 20000 --network at-most-once --save found.json
+      raftproof judge lockstep --adapter ./adapter --replay found.json
     """
-    peer = peer_command(peer, rules)
+    command = peer_command(command, rules)
     require_writable(json, save)
     allowed = allowed_conditions(allow or ())
     if check and (replay or save):
-        raise ModelError("--check-adapter cannot be combined with --replay or --save")
+        raise UsageError("--check-adapter cannot be combined with --replay or --save")
     if replay is not None:
-        judgement = replay_lockstep(peer, replay, answer_seconds=answer_seconds, allow=allowed, strict=strict)
+        judgement = replay_lockstep(command, replay, timeout=timeout, allow=allowed, strict=strict)
         return report(judgement, json)
     named = o.one_of("--network", network, NETWORKS) if network else None
     if check:
-        with closing(Adapter(peer, answer_seconds)) as adapter:
+        with closing(Adapter(command, timeout)) as adapter:
             return report(check_adapter(adapter, named, allowed), json)
     judge = partial(
-        judge_lockstep, peer, servers, steps, runs=runs, network=named, max_seconds=max_seconds,
-        answer_seconds=answer_seconds, allow=allowed, strict=strict, spares=spares,
+        judge_lockstep, command, servers, steps, runs=runs, network=named, max_seconds=max_seconds,
+        timeout=timeout, allow=allowed, strict=strict, spares=spares,
     )  # fmt: skip
     judgement = judge_seeds(judge, o.seed_of(seed), seeds, ray, rules, save)
     if save and save.is_file() and "saved" in judgement.details:
@@ -172,14 +173,14 @@ def judge_seeds(
 ) -> Judgement:
     """Judge one seed after another, up to the first rejection; return the first of the worst judgements."""
     if count < 1:
-        raise ModelError(f"invalid --seeds {count}: expected at least 1")
+        raise UsageError(f"invalid --seeds {count}: expected at least 1")
     answers, worst = Counter[str](), None
     with counter_on_stderr("judge lockstep", "requests") as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
         if count == 1 and not ray:
             return judge(first, save=save, progress=progress)
         for judgement, schedule in tasks.map(partial(with_schedule, judge), range(first, first + count)):
             typer.echo(str(judgement).partition("\n")[0], err=True)
-            answers[judgement.answer] += 1
+            answers[judgement.verdict] += 1
             if worst is None or rank(judgement) < rank(worst):
                 worst, saved = judgement, schedule
             if judgement.rejection:
@@ -195,7 +196,7 @@ def judge_seeds(
 
 def rank(judgement: Judgement) -> tuple[int, bool]:
     """Return a key that sorts the worst judgement first: by its answer, then unsafe before harmless."""
-    return WORST_FIRST.index(judgement.answer), not judgement.unsafe
+    return WORST_FIRST.index(judgement.verdict), not judgement.unsafe
 
 
 def with_schedule(judge: Callable[..., Judgement], seed: int) -> tuple[Judgement, str]:
@@ -205,8 +206,8 @@ def with_schedule(judge: Callable[..., Judgement], seed: int) -> tuple[Judgement
         return judge(seed, save=file), file.read_text(encoding="utf-8") if file.exists() else ""
 
 
-def peer_command(peer: str | None, rules: str | None) -> str:
-    if (peer is None) == (rules is None):
-        raise ModelError("expected either --peer COMMAND or --rules MODULE:CLASS")
+def peer_command(command: str | None, rules: str | None) -> str:
+    if (command is None) == (rules is None):
+        raise UsageError("expected either --adapter COMMAND or --rules MODULE:CLASS")
     reference = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
-    return shlex.join([*reference, *variant_options(variant_name(None, rules))]) if peer is None else peer
+    return shlex.join([*reference, *variant_options(variant_name(None, rules))]) if command is None else command

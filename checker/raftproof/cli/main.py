@@ -14,7 +14,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, INTERRUPTED_BY_TYPER, USAGE_ERROR
-from raftproof.model import ModelError
+from raftproof.errors import RaftproofError, UsageError
 from raftproof.version import __version__
 
 ClickException = next(base for base in typer.BadParameter.__mro__ if base.__name__ == "ClickException")
@@ -32,7 +32,7 @@ MAX_ERROR_LENGTH = 1000
 HELP = (
     "Run a model-checked Raft, and check your own.\n\n"
     "Exit codes: 0 holds (of simulate: not violated, which proves nothing), proved or accepted, 1 violated, refuted or "
-    "rejected, 2 usage or configuration error, 3 inconclusive or undecided (a limit was reached), "
+    "rejected, 2 usage or configuration error, 3 inconclusive (a limit was reached), "
     "4 vacuous (a situation that should occur never did), 5 differs (a judged implementation, without breaking a "
     "promise of Raft), 70 internal error."
 )
@@ -41,10 +41,10 @@ HELP = (
 def program(arguments: Sequence[str]) -> typer.Typer:
     """Return the program with the commands that `arguments` need: some commands load slowly.
 
-    Raises ModelError for arguments with NUL characters.
+    Raises UsageError for arguments with NUL characters.
     """
     if any("\0" in argument for argument in arguments):
-        raise ModelError("invalid argument: expected text without NUL")
+        raise UsageError("invalid argument: expected text without NUL")
     app = typer.Typer(name="raftproof", add_completion=False, pretty_exceptions_enable=False, **group(HELP))
     app.callback()(options)
     for name in [name for name in COMMANDS if name in arguments[:1]] or COMMANDS:
@@ -84,9 +84,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if asked[:1] == ["serve"]:
             asked = import_module("raftproof.cli.serve").translate_arguments(asked)
         code = program(asked)(args=asked, prog_name="raftproof", standalone_mode=False)
-    except (ModelError, ChildProcessError) as error:  # the second: a task has lost its workers
+    except (RaftproofError, ChildProcessError) as error:  # the second: a task has lost its workers
         print_error(str(error))
-        return USAGE_ERROR if isinstance(error, ModelError) else INCONCLUSIVE
+        return USAGE_ERROR if isinstance(error, RaftproofError) else INCONCLUSIVE
     except KeyboardInterrupt:
         code = INTERRUPTED_BY_TYPER
     except BrokenPipeError:

@@ -10,11 +10,12 @@ from typing import Annotated, Any, NamedTuple
 import typer
 from rich.table import Column, Table
 
+from raftproof.budget import Progress
 from raftproof.cli import options as o
 from raftproof.cli.exits import INCONCLUSIVE
 from raftproof.cli.output import progress_on_stderr, require_folder, require_writable, stdout, write_document
 from raftproof.cli.results import LABELS, recorded_and_saved
-from raftproof.engine import Progress, Result, explore
+from raftproof.engine import Result, check
 from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftproof.raft.properties import claim_named, raft_properties
 from raftproof.raft.refinement import NAME, refused_at
@@ -87,16 +88,16 @@ def mutants(
     documents = [document_of(row, save) for row in rows]
     write_document("mutants", {"rows": documents}, json)
     wrong = ", ".join(row.mutant.name for row in rows if row.is_decided and not row.is_as_expected)
-    undecided = ", ".join(row.mutant.name for row in rows if not row.is_decided)
+    inconclusive = ", ".join(row.mutant.name for row in rows if not row.is_decided)
     if json != "-":
         print_table(rows)
         if wrong:
             typer.echo(f"Not as the table says: {wrong}")
-        elif undecided:
-            typer.echo(f"Interrupted at {undecided}: the rows from there on are not decided.")
+        elif inconclusive:
+            typer.echo(f"Interrupted at {inconclusive}: the rows from there on are not decided.")
         else:
             typer.echo(f"All {len(rows)} rows are as the table says.")
-    return 1 if wrong else INCONCLUSIVE if undecided else 0
+    return 1 if wrong else INCONCLUSIVE if inconclusive else 0
 
 
 def check_mutants(chosen: Sequence[Mutant], progress: Callable[[Progress], None]) -> Iterator[MutantRow]:
@@ -130,7 +131,7 @@ def explore_mutant(
     """Explore a mutant within its bounds, for one property or for all."""
     properties = (claim_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
-    return explore(system, properties, workers=workers, progress=progress, bounds=mutant.bounds.to_dict())
+    return check(system, properties, workers=workers, progress=progress, bounds=mutant.bounds.to_dict())
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

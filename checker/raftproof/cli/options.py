@@ -8,7 +8,7 @@ from typing import Annotated, Any, TypeVar
 
 import typer
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 
 Name = TypeVar("Name", bound=str)
 
@@ -44,12 +44,12 @@ def seed_of(given: int | None) -> int:
 
 
 def one_of(option: str, value: str, names: Iterable[Name]) -> Name:
-    """Return the name that equals a value. Raises ModelError if there is none."""
+    """Return the name that equals a value. Raises UsageError if there is none."""
     known = list(names)
     for name in known:
         if name == value:
             return name
-    raise ModelError(f"{option} must be one of {', '.join(known)}, not {value!r}")
+    raise UsageError(f"{option} must be one of {', '.join(known)}, not {value!r}")
 
 
 def memory(text: str | None) -> int | None:
@@ -58,15 +58,15 @@ def memory(text: str | None) -> int | None:
         return None
     read = re.fullmatch(r"(\d{1,12}(?:\.\d{1,9})?)([KMG]?)i?B?", text.strip(), re.IGNORECASE)
     if not read:
-        raise ModelError(f"invalid --max-memory {text!r}: expected a size such as 500M or 2G")
+        raise UsageError(f"invalid --max-memory {text!r}: expected a size such as 500M or 2G")
     return int(float(read[1]) * UNITS[read[2].upper()])
 
 
 def numbers(option: str, text: str, pattern: str, example: str) -> list[tuple[int, ...]]:
-    """Return the numbers in each part of a comma-separated text. Raises ModelError for an invalid part."""
+    """Return the numbers in each part of a comma-separated text. Raises UsageError for an invalid part."""
     parts = [re.fullmatch(rf"\s*{pattern}\s*", part, re.ASCII) for part in text.split(",")]
     if not all(parts):
-        raise ModelError(f"invalid {option} {text!r}: expected a list such as {example}")
+        raise UsageError(f"invalid {option} {text!r}: expected a list such as {example}")
     return [tuple(map(int, part.groups())) for part in parts if part]
 
 
@@ -75,7 +75,7 @@ def candidates(text: str | None) -> dict[int, int]:
     pairs = numbers("--candidates", text, r"(\d{1,3})\s*:\s*(\d{1,3})", "2:1,3:0") if text else []
     chosen = dict[int, int](pairs)  # type: ignore[arg-type]
     if len(chosen) < len(pairs):
-        raise ModelError(f"invalid --candidates {text!r}: a term occurs twice")
+        raise UsageError(f"invalid --candidates {text!r}: a term occurs twice")
     return chosen
 
 

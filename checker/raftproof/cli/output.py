@@ -16,8 +16,8 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from raftproof.engine import Progress
-from raftproof.model import ModelError
+from raftproof.budget import Progress
+from raftproof.errors import UsageError
 from raftproof.report import SCHEMA
 from raftproof.version import __version__
 
@@ -25,7 +25,7 @@ PLAIN_INTERVAL_SECONDS = 10.0
 
 
 def write_json(document: dict[str, Any], target: str | None) -> None:
-    """Write a document as --json says: to a file, to stdout for "-", or not at all. Raises ModelError if that fails."""
+    """Write a document as --json says: to a file, to stdout for "-", or not at all. Raises UsageError if that fails."""
     if target:
         write_or_print(json_text(document), None if target == "-" else Path(target))
 
@@ -47,7 +47,7 @@ def json_lines(documents: Iterable[dict[str, Any]]) -> str:
 
 
 def write_or_print(text: str, path: Path | None) -> None:
-    """Write text to a file, or to stdout without one. Raises ModelError if the file cannot be written."""
+    """Write text to a file, or to stdout without one. Raises UsageError if the file cannot be written."""
     if path:
         write_file(path, text)
     else:
@@ -55,16 +55,16 @@ def write_or_print(text: str, path: Path | None) -> None:
 
 
 def write_file(path: Path, text: str) -> None:
-    """Write a text file and create its folders. Raises ModelError if that fails."""
+    """Write a text file and create its folders. Raises UsageError if that fails."""
     try:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_text(text, encoding="utf-8", errors="replace")
     except OSError as error:
-        raise ModelError(f"cannot write {path}: {error.strerror}") from error
+        raise UsageError(f"cannot write {path}: {error.strerror}") from error
 
 
 def require_writable(*targets: str | Path | None) -> None:
-    """Raise ModelError if a file cannot be written. Changes no file.
+    """Raise UsageError if a file cannot be written. Changes no file.
 
     Called before a long run, so that its result is not lost.
     """
@@ -76,25 +76,25 @@ def require_writable(*targets: str | Path | None) -> None:
                 folder = next(parent for parent in path.parents if parent.exists())
                 TemporaryFile(dir=folder).close()
         except OSError as error:
-            raise ModelError(f"cannot write {path}: {error.strerror}") from error
+            raise UsageError(f"cannot write {path}: {error.strerror}") from error
 
 
 def require_folder(folder: Path | None, option: str) -> None:
-    """Create the folder of an option. Raises ModelError if no file can be written there."""
+    """Create the folder of an option. Raises UsageError if no file can be written there."""
     try:
         if folder:
             folder.mkdir(parents=True, exist_ok=True)
             TemporaryFile(dir=folder).close()
     except OSError as error:
-        raise ModelError(f"{option}: cannot write to {folder}: {error.strerror}") from error
+        raise UsageError(f"{option}: cannot write to {folder}: {error.strerror}") from error
 
 
 def temporary_folder(prefix: str, option: str) -> Path:
-    """Return a new temporary folder. Raises ModelError, naming the option for another folder, if that fails."""
+    """Return a new temporary folder. Raises UsageError, naming the option for another folder, if that fails."""
     try:
         return Path(mkdtemp(prefix=prefix))
     except OSError as error:
-        raise ModelError(f"cannot create a temporary folder: {error}; give {option} DIR") from error
+        raise UsageError(f"cannot create a temporary folder: {error}; give {option} DIR") from error
 
 
 def stdout() -> Console:

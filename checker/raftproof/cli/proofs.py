@@ -9,13 +9,14 @@ from rich.table import Column, Table
 from rich.text import Text
 
 from raftproof.cli.output import stdout
-from raftproof.prove import DisjointQuorums, Outcome, ProofVerdict, RuleResult, WeightsResult, verdict_of
+from raftproof.prove import DisjointQuorums, Outcome, RuleResult, WeightsResult, verdict_of
 from raftproof.prove.quorum.rule_tolerance import Tolerance
 from raftproof.prove.quorum.weights import HeavyQuorums
 from raftproof.prove.results import in_words
 from raftproof.raft.bounds import counted
+from raftproof.verdict import Verdict
 
-SYMBOLS = {"proved": "✓", "refuted": "✗", "unknown": "?"}
+SYMBOLS = {"proved": "✓", "refuted": "✗", "inconclusive": "?"}
 
 RAFT_ASSUMPTION = "quorums at most one configuration change apart share a server; raftproof prove quorum proves this"
 """The assumption of the proof of Raft's safety."""
@@ -27,12 +28,12 @@ MAX_LISTED_SERVERS = 1_000
 class ProofReport(NamedTuple):
     """A verdict, its JSON document, and a function that prints it."""
 
-    verdict: ProofVerdict
+    verdict: Verdict
     document: dict[str, Any]
     show: Callable[[], None]
 
 
-def document_of(what: str, verdict: ProofVerdict, outcomes: Iterable[Outcome], **more: Any) -> dict[str, Any]:
+def document_of(what: str, verdict: Verdict, outcomes: Iterable[Outcome], **more: Any) -> dict[str, Any]:
     """Return the fields of all documents, and more."""
     theorems = [outcome.to_dict() for outcome in outcomes]
     return {
@@ -56,7 +57,7 @@ def report_of_theorems(what: str, outcomes: Sequence[Outcome]) -> ProofReport:
         numbers = (Column(name, justify="right") for name in ("queries", "seconds"))
         table = Table("", "theorem", "meaning", *numbers, box=None, pad_edge=False)
         for outcome in outcomes:
-            symbol, queries, seconds = SYMBOLS[outcome.status], str(outcome.queries or ""), f"{outcome.seconds:.3f}"
+            symbol, queries, seconds = SYMBOLS[outcome.verdict], str(outcome.queries or ""), f"{outcome.seconds:.3f}"
             meaning = outcome.meaning + (f"\n→ {outcome.detail}" if outcome.detail else "")
             table.add_row(symbol, Text(outcome.name), Text(meaning), queries, seconds)
         stdout().print(table)
@@ -70,12 +71,12 @@ def report_of_theorems(what: str, outcomes: Sequence[Outcome]) -> ProofReport:
     return ProofReport(verdict, document_of(what, verdict, outcomes, assumption=assumption), show)
 
 
-def last_line(verdict: ProofVerdict, outcomes: Sequence[Outcome]) -> str:
+def last_line(verdict: Verdict, outcomes: Sequence[Outcome]) -> str:
     if verdict == "proved":
         seconds = sum(outcome.seconds for outcome in outcomes)
         return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
-    status = "refuted" if verdict == "refuted" else "unknown"
-    names = ", ".join(outcome.name for outcome in outcomes if outcome.status == status)
+    wanted = "refuted" if verdict == "refuted" else "inconclusive"
+    names = ", ".join(outcome.name for outcome in outcomes if outcome.verdict == wanted)
     return f"REFUTED: {names}." if verdict == "refuted" else f"INCONCLUSIVE: not proved: {names}."
 
 
@@ -133,7 +134,7 @@ def headline_of_rule(result: RuleResult) -> str:
 def show_outcomes(outcomes: Iterable[Outcome]) -> None:
     for outcome in outcomes:
         detail = f" ({outcome.detail})" if outcome.detail else ""
-        typer.echo(f"  {SYMBOLS[outcome.status]} {outcome.name}: {outcome.status}{detail}, {outcome.seconds:.3f} s")
+        typer.echo(f"  {SYMBOLS[outcome.verdict]} {outcome.name}: {outcome.verdict}{detail}, {outcome.seconds:.3f} s")
 
 
 def tolerance_table(tolerance: Tolerance, same_rule: bool) -> Table:

@@ -6,12 +6,12 @@ from typing import Annotated
 
 import typer
 
+from raftproof.budget import Progress
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import json_text, progress_on_stderr, require_writable, write_document, write_file
 from raftproof.cli.proofs import report_of_rule, report_of_theorems, report_of_weights
-from raftproof.engine import Progress
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove import Outcome, check_quorum_rule, check_weights, prove_quorums, prove_raft
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_document, load_certificate
 from raftproof.tasks import tasks_on
@@ -73,15 +73,15 @@ def prove(
       raftproof prove quorum --weights 3,1,1,1
     """
     if what not in SUBJECTS:
-        raise ModelError(f"there is no proof named {what!r}; there are: {', '.join(SUBJECTS)}")
+        raise UsageError(f"there is no proof named {what!r}; there are: {', '.join(SUBJECTS)}")
     rules = {"--rule": rule, "--election-rule": election_rule, "--commit-rule": commit_rule, "--weights": weights}
     given = [option for option, value in rules.items() if value is not None]
     if given and what != "quorum":
-        raise ModelError(f"{given[0]} is about quorums alone: raftproof prove quorum {given[0]} ...")
+        raise UsageError(f"{given[0]} is about quorums alone: raftproof prove quorum {given[0]} ...")
     if rule is not None and (election_rule is not None or commit_rule is not None):
-        raise ModelError("give --rule for both, or --election-rule and --commit-rule")
+        raise UsageError("give --rule for both, or --election-rule and --commit-rule")
     if what == "quorum" and (certificate or write_certificate or ray):
-        raise ModelError("--ray, --certificate and --write-certificate are for the proof of raft alone")
+        raise UsageError("--ray, --certificate and --write-certificate are for the proof of raft alone")
     require_writable(json, write_certificate)
     if weights is not None:
         found = check_weights(o.weights(weights), rule, election_rule=election_rule, commit_rule=commit_rule)

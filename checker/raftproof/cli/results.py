@@ -64,7 +64,7 @@ def report(
 
 def unchecked_rules(result: Result, coverage: Coverage | None) -> str | None:
     """Return a warning if the verdict says nothing about the changed rules, or about a part of them."""
-    if any(each.name == DIFFERS and each.status == "missing" for each in result.properties):
+    if any(each.name == DIFFERS and each.verdict == "missing" for each in result.properties):
         return "no explored step differs from Raft's: the changed rules were not checked"
     own = dict.fromkeys(gap.rule for gap in (coverage.gaps if coverage else ()) if gap.is_own)
     return f"changed code never ran, and was not checked, in {', '.join(own)}" if own else None

@@ -12,8 +12,8 @@ import typer
 
 from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
 from raftproof.cli.options import option
+from raftproof.errors import UsageError
 from raftproof.files import read_file
-from raftproof.model import ModelError
 
 MAX_CONFIG_FILE_BYTES = 100_000
 
@@ -110,14 +110,14 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
     given |= dict(each.partition("=")[::2] for each in etcd_only or ())
     defaults, unknown = from_environment(os.environ, OPTIONS)
     config_file = given.pop("config-file", defaults.pop("config-file", None))
-    configuration, server = server_modules("configuration", "server")
+    configuration, server = server_modules("config.options", "process")
     source = f"--config-file {config_file}" if config_file else "the options"
     try:
         if config_file:
             defaults = configuration.options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source)
         configured = configuration.configuration_of(configuration.options_of(defaults | given, source, unknown))
     except configuration.ConfigurationError as error:
-        raise ModelError(str(error)) from error
+        raise UsageError(str(error)) from error
     code: int = server.run(configured)
     return code
 
@@ -136,12 +136,12 @@ serve.__signature__ = Signature(  # type: ignore[attr-defined]
 
 
 def server_modules(*names: str) -> list[Any]:
-    """Return modules of `raftimpl.server`. Raises ModelError if the extra `server` is not installed."""
+    """Return modules of `raftimpl.server`. Raises UsageError if the extra `server` is not installed."""
     try:
         return [import_module(f"raftimpl.server.{name}") for name in names]
     except ModuleNotFoundError as error:
         if str(error.name).startswith("raft"):
             raise
-        raise ModelError(
+        raise UsageError(
             f"a running server needs {error.name}, which is not installed: pip install 'raftproof[server]'"
         ) from error

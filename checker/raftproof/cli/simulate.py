@@ -7,17 +7,17 @@ from itertools import accumulate
 from pathlib import Path
 from typing import Annotated, Any
 
-from raftproof.budget import Limits, Watch
+from raftproof.budget import Budget, Limits, Progress
 from raftproof.cli import options as o
 from raftproof.cli.bounds import with_bounds
 from raftproof.cli.check import chosen
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import json_lines, progress_on_stderr, require_folder, require_writable, write_file
 from raftproof.cli.results import report
-from raftproof.engine import Progress, Simulation
+from raftproof.engine import Simulation
 from raftproof.engine import simulate as walk
 from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
@@ -75,12 +75,12 @@ def simulate(
     walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1)) if walks is None else walks
     refuse_unless_valid(properties, seed, steps, walks)
     if ray and trace:
-        raise ModelError("--trace cannot be combined with --ray")
+        raise UsageError("--trace cannot be combined with --ray")
     run = partial(simulate_raft, bounds, mutant, only, steps=steps, max_seconds=max_seconds)
     with progress_on_stderr("simulate", progress_line) as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
         if ray:
             results = tasks.map(partial(run, walks=1), (seed_of_walk(seed, number) for number in range(walks)))
-            result = collected(results, walks, Watch(Limits(max_seconds=max_seconds), progress))
+            result = collected(results, walks, Budget(Limits(max_seconds=max_seconds), progress))
         else:
             result = run(seed, walks=walks, progress=progress, record=recorder)
     if recorder and trace:
@@ -94,7 +94,7 @@ def simulate_raft(bounds: Bounds, variant: str | None, only: list[str] | None, s
     return walk(system, properties, seed=seed, rates=RATES, measure=figures, bounds=bounds.to_dict(), **options)
 
 
-def collected(results: Iterator[Simulation], walks: int, watch: Watch) -> Simulation:
+def collected(results: Iterator[Simulation], walks: int, watch: Budget) -> Simulation:
     """Join single walks in their order, up to the first violation."""
     for result in accumulate(results, joined):
         limit = watch.limit_reached(result.steps, result.changes, 0, walks - result.walks)

@@ -15,8 +15,8 @@ from raftimpl.core.types import RaftError
 from raftproof.cli.options import JsonOption, option
 from raftproof.cli.output import require_writable, stdout, write_document
 from raftproof.cli.serve import ADVERTISED, TOKEN, Text, server_modules
+from raftproof.errors import UsageError
 from raftproof.files import open_without_waiting
-from raftproof.model import ModelError
 
 HELP = "Check a backup, or begin a new cluster with it."
 
@@ -31,7 +31,7 @@ def status(file: FileArgument, json: JsonOption = None) -> int:
     Exit codes: 0 valid, 2 invalid or unreadable file.
     """
     require_writable(json)
-    (backups,) = server_modules("backups")
+    (backups,) = server_modules("storage.backups")
     with opened(file) as backup:
         store, size = backups.read_backup(backup), backup.seek(0, os.SEEK_END)
     checksum, keys = store.hash(), len(store.to_snapshot().keys)
@@ -80,8 +80,8 @@ def restore(
         "initial-advertise-peer-urls": initial_advertise_peer_urls,
     }
     if mark_compacted != (bump_revision > 0):
-        raise ModelError("--bump-revision and --mark-compacted must be given together")
-    configuration, backups = server_modules("configuration", "backups")
+        raise UsageError("--bump-revision and --mark-compacted must be given together")
+    configuration, backups = server_modules("config.options", "storage.backups")
     with opened(file) as backup:
         options = configuration.options_of({key: value for key, value in given.items() if value is not None}, "options")
         store, members = backups.restore(backup, options, skip_hash_check, bump_revision)
@@ -94,11 +94,11 @@ def restore(
 
 @contextmanager
 def opened(path: Path) -> Iterator[BinaryIO]:
-    """Open a backup. All errors of this program in the block become ModelError."""
+    """Open a backup. All errors of this program in the block become UsageError."""
     try:
         with open(path, "rb", buffering=0, opener=open_without_waiting) as file:
             yield file
     except OSError as error:
-        raise ModelError(f"cannot read {path}: {error.strerror}") from error
+        raise UsageError(f"cannot read {path}: {error.strerror}") from error
     except RaftError as error:
-        raise ModelError(str(error)) from error
+        raise UsageError(str(error)) from error

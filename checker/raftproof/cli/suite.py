@@ -13,7 +13,7 @@ from raftproof.cli.results import LABELS, report
 from raftproof.engine import Result
 from raftproof.engine.checking import verdict_of
 from raftproof.engine.partitions import combined
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.report import result_document
@@ -24,11 +24,11 @@ NAME_WIDTH = max(len(part.name) for part in SUITE)
 
 
 def explorations_with(names: Sequence[str] | None) -> list[Exploration]:
-    """Return the explorations that have one of these properties, by default all. Raises ModelError."""
+    """Return the explorations that have one of these properties, by default all. Raises UsageError."""
     known = dict.fromkeys(name for part in SUITE for name in (*part.claims, *part.witnesses))
     for name in names or ():
         if name not in known:
-            raise ModelError(f"there is no property {name!r} in the suite; there are: {', '.join(known)}")
+            raise UsageError(f"there is no property {name!r} in the suite; there are: {', '.join(known)}")
     return [part for part in SUITE if not names or {*part.claims, *part.witnesses} & set(names)]
 
 

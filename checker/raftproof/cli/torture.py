@@ -10,7 +10,7 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftproof.cli import options as o
 from raftproof.cli.output import require_folder, require_writable
 from raftproof.cli.serve import server_modules
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.rules import variant_name
 
 
@@ -50,7 +50,7 @@ def torture(
     After the last fault the cluster must recover completely. The files of a run with findings are kept for raftproof
     judge.
 
-    Exit codes: 0 nothing found (which proves nothing), 1 violated, 2 invalid arguments, 3 undecided.
+    Exit codes: 0 nothing found (which proves nothing), 1 violated, 2 invalid arguments, 3 inconclusive.
 
     \b
     Examples:
@@ -60,16 +60,16 @@ def torture(
       raftproof torture --simulated --mutant sends-before-sync --seed 1
     """
     if not 1 <= servers <= MAX_SERVERS:
-        raise ModelError(f"--servers must be from 1 to {MAX_SERVERS}, not {servers}")
+        raise UsageError(f"--servers must be from 1 to {MAX_SERVERS}, not {servers}")
     if not 0 < seconds < inf:
-        raise ModelError(f"--seconds must be a number above 0, not {seconds:g}")
+        raise UsageError(f"--seconds must be a number above 0, not {seconds:g}")
     if runs is not None and runs < 1:
-        raise ModelError(f"--runs must be at least 1, not {runs}")
+        raise UsageError(f"--runs must be at least 1, not {runs}")
     if faults is not None and faults < 0:
-        raise ModelError(f"--faults must be at least 0, not {faults}")
+        raise UsageError(f"--faults must be at least 0, not {faults}")
     require_writable(json)
     require_folder(keep, "--keep")
-    server_modules("server")
+    server_modules("process")
     from raftproof.cli.torture_runs import torture_and_report  # needs the extra `server`
 
     mutant = variant_name(mutant, rules)

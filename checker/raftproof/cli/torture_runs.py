@@ -13,10 +13,10 @@ from tempfile import TemporaryDirectory
 
 import typer
 
+from raftproof.budget import Progress
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import progress_on_stderr, require_folder, temporary_folder, write_document
-from raftproof.engine import Progress
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.rules import code_of, variant_text
 from raftproof.tasks import Tasks, tasks_on
 from raftproof.torture.mutants import MUTANTS, mutant_named
@@ -43,7 +43,7 @@ def torture_and_report(
     broken = mutant_named(mutant) if mutant else None
     if not simulated:
         if ray:
-            raise ModelError("--ray needs --simulated")
+            raise UsageError("--ray needs --simulated")
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
     plan = Plan(seed, servers, broken, None if simulated else seconds, faults)

@@ -1,16 +1,15 @@
 """Engines that explore every behaviour of a system. No engine knows Raft."""
 
-from raftproof.engine.checking import MODES, Mode, explore
+from raftproof.budget import Progress
+from raftproof.engine.checking import MODES, Mode, check
 from raftproof.engine.graph import TooManyStatesError, state_graph
 from raftproof.engine.result import (
     Counterexample,
     Event,
     GlobalState,
-    Progress,
     PropertyResult,
     Result,
     Unused,
-    Verdict,
     VerificationError,
 )
 from raftproof.engine.simulation.scheduler import Faults
@@ -30,9 +29,8 @@ __all__ = [
     "Simulation",
     "TooManyStatesError",
     "Unused",
-    "Verdict",
     "VerificationError",
-    "explore",
+    "check",
     "simulate",
     "state_graph",
 ]

@@ -1,4 +1,4 @@
-"""`explore`: one call for all engines."""
+"""`check`: one call for all engines."""
 
 import gc
 from collections.abc import Callable, Iterator, Sequence
@@ -6,7 +6,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
 
-from raftproof.budget import LimitError, Limits, peak_memory
+from raftproof.budget import LimitError, Limits, Progress, peak_memory
 from raftproof.engine.audit.determinism import verify_deterministic
 from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.audit.unused import Usage
@@ -14,10 +14,12 @@ from raftproof.engine.audit.variables import Variables
 from raftproof.engine.liveness import Behaviours
 from raftproof.engine.monitor import Monitor, require_distinct_names
 from raftproof.engine.reference import ReferenceSearch
-from raftproof.engine.result import Arc, Counterexample, Progress, PropertyResult, Result, Unused, Verdict
+from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample, explained
-from raftproof.model import Kind, ModelError, Network, Property, System, Value
+from raftproof.errors import UsageError
+from raftproof.model import Kind, Network, Property, System, Value
+from raftproof.verdict import Verdict
 
 if TYPE_CHECKING:
     from raftproof.engine.bfs.search import ExactSearch
@@ -31,7 +33,7 @@ MODES: tuple[Mode, ...] = get_args(Mode)
 NO_TRANSITION = "the model has no transition: no input or message changes its initial state"
 
 
-def explore(
+def check(
     system: System,
     properties: Sequence[Property],
     *,
@@ -49,43 +51,43 @@ def explore(
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
-    - Mode "covering" keeps only maximal networks, which is exact for safety on LOSSY_DUPLICATING networks.
+    - Mode "covering" keeps only maximal networks, which is exact for safety on DUPLICATING networks.
     - Mode "exact" visits every state, finds shortest counterexamples and decides all kinds of properties.
     - Mode "reference" does the same in the simplest way, without compiled code and symmetry.
     - Mode "merging" explores states with equal summaries as one (`System.summarize`), and reaches furthest. If a merged
       state violates a property, mode "covering" decides; the result names the mode that decided.
 
     The default is "covering" where it applies, otherwise "exact". For large systems, these two run compiled code on
-    `workers` threads (default: one per core). If `symmetry` is set and the system has a `relabel`, states that differ
+    `workers` threads (default: one per core). If `symmetry` is set and the system has a `permute`, states that differ
     only in process names are explored once.
 
     For the limits, see `raftproof.budget`. `progress` is called a few times a second. `bounds` describes the
     model's own limits; it is copied to the result. For `fingerprints`, see `Result`. `trace_arcs` gets the judged
     steps as (state, input), and returns `Result.arcs`.
 
-    Raises ModelError for invalid arguments, and for a model that is not deterministic (see
+    Raises UsageError for invalid arguments, ModelError for a model that is not deterministic (see
     `raftproof.engine.audit.determinism`). Ctrl-C and lack of memory end the exploration with the verdict "inconclusive"
     and the figures reached.
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
-        raise ModelError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
+        raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = (properties,) if isinstance(properties, Property) else tuple(properties)
     properties = (*properties, *filter(None, (getattr(checked, "witness", None) for checked in properties)))
     require_distinct_names(properties)
     limits = Limits(max_states, max_depth, max_seconds, max_memory)
-    can_cover = system.network is Network.LOSSY_DUPLICATING and not any(p.kind.needs_all_states for p in properties)
+    can_cover = system.network is Network.DUPLICATING and not any(p.kind.needs_all_states for p in properties)
     mode = mode or ("covering" if can_cover else "exact")
     if mode not in MODES:
-        raise ModelError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
+        raise UsageError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
     arguments = system, properties, limits, progress, symmetry, workers
     search = _new_search(mode, *arguments)
     with without_garbage_collection():
         _run(search)
         if not search.limit and (reason := getattr(search, "undecided", None)):
-            watch, mode = search.watch, "covering"
-            watch.note(f"{reason}: exploring again in covering mode")
+            budget, mode = search.budget, "covering"
+            budget.note(f"{reason}: exploring again in covering mode")
             search = _new_search(mode, *arguments)
-            search.watch.continue_from(watch)
+            search.budget.continue_from(budget)
             gc.collect()  # the tables of the first search
             _run(search)
         result = _result(search, mode, bounds or {})
@@ -135,20 +137,20 @@ def _check_start(search: Search) -> None:
 def _check_behaviours(search: Search) -> None:
     """Decide deadlock and liveness, after a search has found nothing else."""
     # The search does not count a state as stuck if a duplicate can change it.
-    may_deadlock = search.stuck or search.semantics.system.network is Network.LOSSY_DUPLICATING
+    may_deadlock = search.stuck or search.semantics.system.network is Network.DUPLICATING
     kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if may_deadlock else (Kind.LIVENESS,)
     claims = [claim for claim in search.monitor.properties if claim.kind in kinds]
     if claims and search.visited_all and not (search.limit or search.counterexample):
-        search.watch.round += 1
+        search.budget.round += 1
         try:
-            behaviours = Behaviours(search.semantics, search.watch)
+            behaviours = Behaviours(search.semantics, search.budget)
         except LimitError as error:
             raise LimitError(f"{error}, in the graph for liveness and deadlock, which has no symmetry") from error
         search.counterexample = next(filter(None, map(behaviours.violation, claims)), None)
 
 
 def _audit_symmetry(search: Search) -> None:
-    """Raise ModelError if a wrong `relabel` may have hidden states. A counterexample is real in any case."""
+    """Raise ModelError if a wrong `permute` may have hidden states. A counterexample is real in any case."""
     if isinstance(search, ReferenceSearch) or search.counterexample or not search.visited_all:
         return
     if search.symmetry.is_used and search.semantics.system.audit:
@@ -170,7 +172,7 @@ def _has_transition(semantics: Semantics) -> bool:
 def _run(search: Search) -> None:
     """Run a search to its end; record an interrupt or lack of memory as its limit.
 
-    Raises ModelError if the model is not deterministic; this can also be the reason why a search fails.
+    Raises UsageError if the model is not deterministic; this can also be the reason why a search fails.
     """
     try:
         search.semantics.initial()  # `initial` may set attributes of a process
@@ -228,7 +230,7 @@ def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
         local_states=search.local_states,
         local_transitions=search.local_transitions,
         local_tuples=search.local_tuples,
-        seconds=search.watch.seconds,
+        seconds=search.budget.seconds,
         peak_memory=peak_memory(),
         symmetry=not isinstance(search, ReferenceSearch) and search.symmetry.is_used,
         loses_messages=search.semantics.system.loses_messages,
@@ -246,4 +248,4 @@ def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[P
         return "violated"
     if not complete:
         return "inconclusive"
-    return "vacuous" if any(checked.status == "missing" for checked in properties) else "holds"
+    return "vacuous" if any(checked.verdict == "missing" for checked in properties) else "holds"

@@ -5,12 +5,13 @@ from dataclasses import replace
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from raftproof.budget import Limits
+from raftproof.budget import Limits, Progress
 from raftproof.engine.monitor import Evaluator
-from raftproof.engine.result import GlobalState, Progress
+from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.symmetry import Symmetry
-from raftproof.model import DEFER, Deferral, Kind, ModelError, Process, Property, Step, System
+from raftproof.errors import UsageError
+from raftproof.model import DEFER, Deferral, Kind, Process, Property, Step, System
 from raftproof.model.properties import RAISED
 
 if TYPE_CHECKING:
@@ -19,7 +20,7 @@ if TYPE_CHECKING:
     from raftproof.engine.bfs.search import ExactSearch
 
 
-class TooManyStatesError(ModelError):
+class TooManyStatesError(UsageError):
     """The graph would have more states than allowed; `states` were found so far."""
 
     def __init__(self, states: int, most: int) -> None:
@@ -49,20 +50,20 @@ def state_graph(
 
     An edge is a transition. Its attribute `event` is the event; its key is its number, counted from 0 in the order of
     the sources. Events that change nothing and steps that raise have no edge. So if no step raises, the numbers of
-    nodes and edges equal `.states` and `.transitions` of `explore(system, [], mode="exact")`.
+    nodes and edges equal `.states` and `.transitions` of `check(system, [], mode="exact")`.
 
-    With `symmetry`, if the system has a `relabel`, the graph is the quotient: a node is an orbit, that is, a state and
+    With `symmetry`, if the system has a `permute`, the graph is the quotient: a node is an orbit, that is, a state and
     all its renamings. It shows the state found first. An event may lead to a renaming of the state that its target
     shows, except along the first edge to each node.
 
     Attributes of the graph: `symmetry` (whether it is a quotient), `all_states` (number of states including renamings),
     `network` (its kind, as text).
 
-    Raises TooManyStatesError, a ModelError, if there are more than `max_states` (None: no limit); a graph is never
-    truncated. Raises ModelError for a system that cannot be explored.
+    Raises TooManyStatesError, a UsageError, if there are more than `max_states` (None: no limit); a graph is never
+    truncated. Raises UsageError for a system that cannot be explored.
     """
     if not isinstance(symmetry, bool):
-        raise ModelError(f"symmetry must be True or False, not {symmetry!r}")
+        raise UsageError(f"symmetry must be True or False, not {symmetry!r}")
     import networkx as nx  # slow to import
 
     search = _explored(system, symmetry, max_states, progress)

@@ -3,7 +3,7 @@
 A behaviour is *weakly fair* if it takes every action that stays enabled. The actions are: any input of one process, and
 the delivery of one message. Losses are never required. As in TLA+, a step that changes nothing does not count.
 
-Duplicates are never required either. A LOSSY_DUPLICATING network does not show whether a message has arrived, so the
+Duplicates are never required either. A DUPLICATING network does not show whether a message has arrived, so the
 graph also records the messages that are *pending*: sent, and not delivered since.
 
 A fair behaviour avoids a goal forever if it ends in a strongly connected component without the goal, in which every
@@ -16,7 +16,7 @@ from dataclasses import replace
 from functools import cache
 from typing import NamedTuple, TypeVar
 
-from raftproof.budget import Watch
+from raftproof.budget import Budget
 from raftproof.engine.monitor import Evaluator
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
@@ -33,7 +33,7 @@ WATCH_EVERY = 1024
 
 
 class Vertex(NamedTuple):
-    """A state, and its pending messages. Only a LOSSY_DUPLICATING network has any."""
+    """A state, and its pending messages. Only a DUPLICATING network has any."""
 
     state: GlobalState
     pending: frozenset[Envelope]
@@ -62,9 +62,9 @@ def shortest_path(
 class Behaviours:
     """All states of a system, numbered from the initial one, and their edges. Its methods raise LimitError."""
 
-    def __init__(self, semantics: Semantics, watch: Watch) -> None:
-        self._semantics, self._watch, self._visits = semantics, watch, 0
-        self._has_duplicates = semantics.system.network is Network.LOSSY_DUPLICATING
+    def __init__(self, semantics: Semantics, budget: Budget) -> None:
+        self._semantics, self._budget, self._visits = semantics, budget, 0
+        self._has_duplicates = semantics.system.network is Network.DUPLICATING
         self._edges: list[list[Edge]] = []
         self._repeats: set[tuple[int, Event]] = set()
         first, _ = self._start()
@@ -132,7 +132,7 @@ class Behaviours:
     def edges(self, state: int) -> list[Edge]:
         self._visits += 1
         if self._visits % WATCH_EVERY == 0:
-            self._watch.require_within_limits(len(self._states), self._visits, 0, len(self._states) - len(self._edges))
+            self._budget.require_within_limits(len(self._states), self._visits, 0, len(self._states) - len(self._edges))
         return self._edges[state]
 
     def violation(self, claim: Property) -> Counterexample | None:

@@ -6,7 +6,8 @@ from itertools import permutations
 from typing import Any
 
 from raftproof.engine.result import GlobalState, PropertyResult
-from raftproof.model import START, Kind, ModelError, Property, Scope, Step, Value
+from raftproof.errors import UsageError
+from raftproof.model import START, Kind, Property, Scope, Step, Value
 from raftproof.model.properties import RAISED
 
 Arguments = tuple[Any, ...]
@@ -141,7 +142,7 @@ class Monitor:
         if depth is not None:
             return PropertyResult(checked.name, checked.kind, "holds", checked.source, depth)
         if not complete or (violated and checked.kind.needs_all_states):
-            return PropertyResult(checked.name, checked.kind, "unknown", checked.source)
+            return PropertyResult(checked.name, checked.kind, "inconclusive", checked.source)
         if checked.kind is Kind.SOMETIMES:
             return PropertyResult(checked.name, checked.kind, "missing", checked.source)
         return PropertyResult(checked.name, checked.kind, "holds", checked.source)
@@ -150,10 +151,10 @@ class Monitor:
 def require_distinct_names(properties: Sequence[Property]) -> None:
     for checked in properties:
         if not isinstance(checked, Property):
-            raise ModelError(f"invalid property {checked!r}: expected one such as always(name, predicate)")
+            raise UsageError(f"invalid property {checked!r}: expected one such as always(name, predicate)")
     names = [checked.name for checked in properties]
     if len(set(names)) != len(names):
-        raise ModelError(f"two properties have the same name: {', '.join(sorted(names))}")
+        raise UsageError(f"two properties have the same name: {', '.join(sorted(names))}")
 
 
 def _split(evaluators: list[Evaluator], kind: Kind) -> tuple[list[Evaluator], list[Evaluator]]:

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import numpy as np
 
-from raftproof.budget import Limits, Watch
+from raftproof.budget import Budget, Limits
 from raftproof.engine.checking import NO_TRANSITION, verdict_of
 from raftproof.engine.result import PropertyResult, Result
 from raftproof.tasks import Tasks, WorkerLostError
@@ -33,8 +33,8 @@ class Divisible(Protocol):
     def parts(self, cell: Cell) -> Sequence[Cell]:
         """Return smaller cells such that each behaviour of `cell` is in at least one; none if it cannot be divided."""
 
-    def explore(self, cell: Cell, **options: Any) -> Result:
-        """Call `explore` for a cell, with these options."""
+    def check(self, cell: Cell, **options: Any) -> Result:
+        """Call `check` for a cell, with these options."""
 
     def name(self, cell: Cell) -> str:
         """Return a cell in words."""
@@ -50,7 +50,7 @@ class CellTask(NamedTuple):
 
 
 def run_task(task: CellTask) -> Result:
-    return task.problem.explore(task.cell, **asdict(task.limits), workers=task.workers, fingerprints=bool(task.cell))
+    return task.problem.check(task.cell, **asdict(task.limits), workers=task.workers, fingerprints=bool(task.cell))
 
 
 def lacks_memory(result: Result | None) -> bool:
@@ -128,7 +128,7 @@ class Division:
     ) -> None:
         self._problem, self._tasks, self._limits, self._note = problem, tasks, limits, note
         self._checkpoint = Checkpoint(folder, problem, note)
-        self._watch = Watch(limits, None)
+        self._budget = Budget(limits, None)
 
     def run(self, min_cells: int = 1) -> Result:
         """Return one result for all cells. Ctrl-C makes it inconclusive, or is raised if no cell has a result."""
@@ -151,7 +151,7 @@ class Division:
             stop = "interrupted"
         if not any(results.values()):
             raise WorkerLostError(f"the exploration ran {stop}")
-        return combined([results[cell] for cell in sorted(results)], stop, self._watch.seconds)
+        return combined([results[cell] for cell in sorted(results)], stop, self._budget.seconds)
 
     def _explore(self, results: dict[Cell, Result | None], max_depth: int | None = None) -> Iterator[Result]:
         """Yield and enter the results of cells. A cell that is too large is replaced by its parts."""
@@ -186,7 +186,7 @@ class Division:
     ) -> Iterator[tuple[Cell, Result | None]]:
         def task_of(cell: Cell) -> CellTask:
             depth = max_depth if cell and max_depth else self._limits.max_depth
-            limits = replace(self._watch.remaining_limits(), max_memory=memory, max_depth=depth)
+            limits = replace(self._budget.remaining_limits(), max_memory=memory, max_depth=depth)
             return CellTask(self._problem, cell, limits, self._tasks.width // width if self._tasks.shares_memory else 1)
 
         saved = {cell: result for cell in cells if (result := self._checkpoint.load(cell, memory))}
@@ -251,8 +251,8 @@ def combined_property(checked: PropertyResult, results: Sequence[Result], comple
     """A claim holds if it does in every cell, a witness if it does in any."""
     depths = [each.witness_depth for result in results for each in result.properties if each.name == checked.name]
     if met := [depth for depth in depths if depth is not None]:
-        return replace(checked, status="holds", witness_depth=min(met))
-    return checked if complete or checked.status == "violated" else replace(checked, status="unknown")
+        return replace(checked, verdict="holds", witness_depth=min(met))
+    return checked if complete or checked.verdict == "violated" else replace(checked, verdict="inconclusive")
 
 
 def count_combinations(results: Sequence[Result]) -> int:

@@ -7,11 +7,11 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from itertools import pairwise
 
-from raftproof.budget import Limits, Watch
+from raftproof.budget import Budget, Limits, Progress
 from raftproof.engine.audit.determinism import Answers, remembered
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.monitor import Evaluator, Monitor
-from raftproof.engine.result import Counterexample, Event, GlobalState, Progress
+from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
 from raftproof.engine.shrinking import counterexample, trapped
 from raftproof.model import Network, Property, System
@@ -34,7 +34,7 @@ class ReferenceSearch:
         self.semantics = Semantics(system)
         self.monitor = Monitor(properties)
         self.limits = limits
-        self.watch = Watch(limits, progress)
+        self.budget = Budget(limits, progress)
         self.parents: dict[GlobalState, GlobalState | None] = {}
         self.growth = GrowthDetector(self.semantics, limits)
         self.transitions = self.stuck = 0
@@ -93,7 +93,7 @@ class ReferenceSearch:
             for position, state in enumerate(frontier):
                 if position % WATCH_EVERY == 0:
                     waiting = len(frontier) - position + len(reached)
-                    self.limit = self.watch.limit_reached(len(self.parents), self.transitions, depth, waiting)
+                    self.limit = self.budget.limit_reached(len(self.parents), self.transitions, depth, waiting)
                 if self._is_over():
                     return
                 before = self.transitions
@@ -147,10 +147,10 @@ class ReferenceSearch:
     def _after_loss(self, state: GlobalState) -> GlobalState:
         """Return the state from which to search for the goal.
 
-        LOSSY_DUPLICATING has no loss events, so all messages are lost here at once. Searching from the empty network is
+        DUPLICATING has no loss events, so all messages are lost here at once. Searching from the empty network is
         enough: a state with more messages has all its behaviours too.
         """
-        is_set = self.semantics.system.network is Network.LOSSY_DUPLICATING
+        is_set = self.semantics.system.network is Network.DUPLICATING
         return state._replace(network=frozenset()) if is_set else state
 
     def _predecessors(self) -> dict[GlobalState, list[GlobalState]]:
@@ -167,7 +167,7 @@ class ReferenceSearch:
                 if after is not None:
                     predecessors[after].append(state)
             if len(unexplored) % WATCH_EVERY == 0:
-                self.limit = self.watch.limit_reached(len(self.parents), self.transitions, self.depth, len(unexplored))
+                self.limit = self.budget.limit_reached(len(self.parents), self.transitions, self.depth, len(unexplored))
             if self.limits.max_states is not None and len(predecessors) > self.limits.max_states:
                 self.limit = f"max_states={self.limits.max_states}"
         return predecessors

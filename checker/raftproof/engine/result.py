@@ -4,8 +4,7 @@ from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
 from raftproof.model import Deliver, Envelope, Kind, Step, Value
-
-Verdict = Literal["holds", "violated", "inconclusive", "vacuous"]
+from raftproof.verdict import Verdict
 
 Arc = tuple[str, int, int]
 """A move from one line of source code to another: the module and the two line numbers."""
@@ -14,8 +13,8 @@ Arc = tuple[str, int, int]
 class GlobalState(NamedTuple):
     """The state of a whole system: process states by pid, the network, the scenario's ghost.
 
-    The network is a plain value: for LOSSY_DUPLICATING a frozenset of envelopes; for UNORDERED a frozenset of
-    (envelope, count); for ORDERED a frozenset of ((to, sender), messages in order) without empty queues.
+    The network is a plain value: for DUPLICATING a frozenset of envelopes; for UNORDERED a frozenset of
+    (envelope, count); for FIFO a frozenset of ((to, sender), messages in order) without empty queues.
     """
 
     processes: tuple[Value, ...]
@@ -68,13 +67,14 @@ class Counterexample:
 class PropertyResult:
     """Result for one property.
 
-    status: "holds" (for all explored states, or with a witness for `sometimes`), "violated", "missing" (no witness),
-    "unknown" (a limit was reached first). `goal_scope` is "some process" or "some pair" if one is enough for a goal.
+    verdict: "holds" (for all explored states, or with a witness for `sometimes`), "violated", "missing" (no witness),
+    "inconclusive" (a limit was reached first). `goal_scope` is "some process" or "some pair" if one is enough for a
+    goal.
     """
 
     name: str
     kind: Kind
-    status: Literal["holds", "violated", "missing", "unknown"]
+    verdict: Literal["holds", "violated", "missing", "inconclusive"]
     source: str = ""
     witness_depth: int | None = None
     goal_scope: str | None = None
@@ -87,22 +87,6 @@ class Unused:
     process: str
     role: Literal["input", "message"]
     name: str
-
-
-@dataclass(frozen=True)
-class Progress:
-    """Progress of an exploration; `note` names a slow task other than the exploration itself.
-
-    In covering mode, the figures restart with each `round`.
-    """
-
-    states: int
-    transitions: int
-    depth: int
-    frontier: int
-    seconds: float
-    note: str = ""
-    round: int = 1
 
 
 @dataclass(frozen=True)

@@ -7,20 +7,8 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from raftproof.engine.result import Event, GlobalState
-from raftproof.model import (
-    DEFER,
-    FORBID,
-    START,
-    Deliver,
-    Envelope,
-    ModelError,
-    Network,
-    Process,
-    Send,
-    Step,
-    System,
-    Value,
-)
+from raftproof.errors import ModelError
+from raftproof.model import DEFER, FORBID, START, Deliver, Envelope, Network, Process, Send, Step, System, Value
 from raftproof.model.equality import KnownValues
 from raftproof.model.networks import NETWORKS, Contents, after_drop, after_send, deliverable
 from raftproof.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
@@ -241,7 +229,7 @@ def ghost_after(answer: Value) -> Value | None:
 
 def may_lose(system: System) -> bool:
     """Return whether losing a message is an event. On a set, it is just never delivered."""
-    return system.lossy and system.network is not Network.LOSSY_DUPLICATING
+    return system.lossy and system.network is not Network.DUPLICATING
 
 
 def call_text(process: Process, method: str, *arguments: Any) -> str:

@@ -209,7 +209,7 @@ def counterexample(semantics: Semantics, name: str, events: Sequence[Event]) -> 
 
 def trapped(found: Counterexample, network: Network, has_goal: bool) -> Counterexample:
     """Add the explanation that the goal is unreachable from the last state."""
-    loss = "if all messages are lost now, " if network is Network.LOSSY_DUPLICATING else ""
+    loss = "if all messages are lost now, " if network is Network.DUPLICATING else ""
     return replace(found, explanation=f"{loss}the goal can never be reached again" if has_goal else NEVER_TRUE)
 
 

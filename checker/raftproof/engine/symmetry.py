@@ -7,14 +7,15 @@ from math import factorial, prod
 from typing import Any, NoReturn
 
 from raftproof.engine.result import Event, GlobalState
-from raftproof.model import Deliver, Envelope, ModelError, Network, Send, Step, System, Value
+from raftproof.errors import ModelError
+from raftproof.model import Deliver, Envelope, Network, Send, Step, System, Value
 from raftproof.model.networks import NETWORKS, Contents, after_send
 
 Permutation = tuple[int, ...]
 """The process with pid i is renamed to permutation[i]."""
 
 REMEDY = (
-    "but relabel declares the processes interchangeable: give the system no relabel, or explore with symmetry=False"
+    "but permute declares the processes interchangeable: give the system no permute, or explore with symmetry=False"
 )
 
 MAX_RENAMINGS = 1 << 16
@@ -79,7 +80,7 @@ class Symmetry:
         count = len(system.processes)
         identity = tuple(range(count))
         self._system = system
-        self.is_used = wanted and system.relabel is not None and len(set(map(id, system.processes))) < count
+        self.is_used = wanted and system.permute is not None and len(set(map(id, system.processes))) < count
         self.permutations = sorted(renamings(system)) if self.is_used else [identity]
         self.number_of = {permutation: number for number, permutation in enumerate(self.permutations)}
         self._products: dict[int, list[int]] = {}
@@ -97,11 +98,11 @@ class Symmetry:
         return self._products[first]
 
     def value(self, value: Any, permutation: Permutation) -> Any:
-        if self._system.relabel is None or permutation == self.permutations[0]:
+        if self._system.permute is None or permutation == self.permutations[0]:
             return value
         if isinstance(value, Deliver):
-            return Deliver(permutation[value.sender], self._system.relabel(value.message, permutation))
-        return self._system.relabel(value, permutation)
+            return Deliver(permutation[value.sender], self._system.permute(value.message, permutation))
+        return self._system.permute(value, permutation)
 
     def envelope(self, envelope: Envelope, permutation: Permutation) -> Envelope:
         to, sender, message = envelope
@@ -118,11 +119,11 @@ class Symmetry:
 
     def _contents(self, contents: Contents, names: Permutation) -> Contents:
         match self._system.network:
-            case Network.LOSSY_DUPLICATING:
+            case Network.DUPLICATING:
                 return frozenset(self.envelope(envelope, names) for envelope in contents)
             case Network.UNORDERED:
                 return frozenset((self.envelope(envelope, names), count) for envelope, count in contents)
-            case Network.ORDERED:
+            case Network.FIFO:
                 return frozenset(
                     ((names[to], names[sender]), tuple(self.value(message, names) for message in messages))
                     for (to, sender), messages in contents

@@ -4,6 +4,7 @@ import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
+from raftproof.errors import UsageError
 from raftproof.history.events import ClientEvent, ClientHistory
 from raftproof.history.formats import jepsen
 from raftproof.history.formats.edn import edn_value
@@ -14,7 +15,6 @@ from raftproof.history.models.etcd import Etcd
 from raftproof.history.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftproof.history.values import text_of
 from raftproof.lines import Lines
-from raftproof.model import ModelError
 
 
 @dataclass(frozen=True)
@@ -67,9 +67,9 @@ ALIASES = {
 
 def require_names(form: str | None, model: object) -> None:
     if form is not None and form not in FORMATS:
-        raise ModelError(f"unknown format {form!r}: expected one of {', '.join(FORMATS)}")
+        raise UsageError(f"unknown format {form!r}: expected one of {', '.join(FORMATS)}")
     if isinstance(model, str) and ALIASES.get(model, model) not in MODELS:
-        raise ModelError(f"unknown model {model!r}: expected one of {', '.join(MODELS)}")
+        raise UsageError(f"unknown model {model!r}: expected one of {', '.join(MODELS)}")
 
 
 def format_of(lines: Lines) -> str:

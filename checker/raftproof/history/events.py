@@ -6,8 +6,8 @@ from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any, Literal, get_args
 
+from raftproof.errors import FormatError
 from raftproof.history.values import same, short_text, text_of
-from raftproof.judgement import UnreadableError
 
 EventType = Literal["invoke", "ok", "fail", "info"]
 
@@ -144,7 +144,7 @@ class ClientHistory:
 def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHistory:
     """Pair every completion with its invocation, and add them to a history. Open operations have an unknown outcome.
 
-    Raises UnreadableError, with the line, for an event that does not match the earlier ones.
+    Raises FormatError, with the line, for an event that does not match the earlier ones.
     """
     pending: dict[Hashable, tuple[int, ClientEvent]] = {}
     for event in events:
@@ -162,7 +162,7 @@ def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHisto
             else:
                 pending[event.process] = (history.events, event)
         except ValueError as error:
-            raise UnreadableError(history.name, event.line, str(error)) from error
+            raise FormatError(history.name, event.line, str(error)) from error
         history.events += 1
         history.times.append(event.time)
     history.unfinished = len(pending)

@@ -4,7 +4,7 @@ import shlex
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
-from raftproof.budget import Watch
+from raftproof.budget import Budget
 from raftproof.history.events import UNKNOWN, ClientCall, cut, forgotten
 from raftproof.history.linearizability import HistoryPart, ModelSteps, SearchResult, search, search_all
 from raftproof.history.models.base import Model
@@ -17,8 +17,8 @@ MAX_CONFIGURATIONS = 1 << 15
 class SearchBudget:
     """The remaining budget for the explanation of a rejection, in configurations and operations."""
 
-    def __init__(self, steps: ModelSteps, watch: Watch, left: int) -> None:
-        self._steps, self._watch, self._left = steps, watch, left
+    def __init__(self, steps: ModelSteps, budget: Budget, left: int) -> None:
+        self._steps, self._budget, self._left = steps, budget, left
 
     @property
     def is_used_up(self) -> bool:
@@ -27,7 +27,7 @@ class SearchBudget:
     def search(self, calls: Sequence[ClientCall], most: int | None = None) -> SearchResult:
         self._left -= len(calls)
         limit = max(0, self._left if most is None else min(self._left, most))
-        found = search(calls, self._steps, self._watch, limit)
+        found = search(calls, self._steps, self._budget, limit)
         self._left -= found.configurations
         return found
 
@@ -110,7 +110,7 @@ def initial_value_advice(
     parts: Sequence[HistoryPart],
     model: Model,
     text: Callable[[Hashable], str],
-    watch: Watch,
+    budget: Budget,
     max_configurations: int | None,
 ) -> str:
     """Suggest an initial value that makes a rejected part linearizable; "" if there is none.
@@ -121,9 +121,9 @@ def initial_value_advice(
     for_one_part = ""
     for value in initial_values(rejected.calls, model):
         steps = ModelSteps(model.with_initial_value(value))
-        if not search_all([rejected.calls], steps, watch, max_configurations)[0].linearizable:
+        if not search_all([rejected.calls], steps, budget, max_configurations)[0].linearizable:
             continue
-        results = search_all([part.calls for part in parts], steps, watch, max_configurations)
+        results = search_all([part.calls for part in parts], steps, budget, max_configurations)
         if all(found.linearizable for found in results):
             return (
                 f"the history would be linearizable with the initial value {text(value)}: if that is correct, use "

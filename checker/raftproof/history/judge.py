@@ -8,8 +8,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from raftproof.budget import LimitError, Limits, Watch
-from raftproof.engine.result import Progress
+from raftproof.budget import Budget, LimitError, Limits, Progress
+from raftproof.errors import FormatError, UsageError
 from raftproof.history.catalogue import ALIASES, FORMATS, MODELS, format_of, require_names
 from raftproof.history.events import (
     NO_OPERATIONS,
@@ -37,9 +37,8 @@ from raftproof.history.linearizability import HistoryPart, ModelSteps, SearchRes
 from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
 from raftproof.history.refusals import Refusal, refusal_of
 from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
-from raftproof.judgement import Judgement, Rejection, UnreadableError
+from raftproof.judgement import Judgement, Rejection
 from raftproof.lines import open_lines
-from raftproof.model import ModelError
 
 MAX_CONFIGURATIONS = 2_000_000
 """Limit for a search. Most histories need thousands."""
@@ -95,21 +94,21 @@ def judge_history(
     `model` is the name of one in `MODELS`, or a `Model` of your own; by default that of the format. `initial` is the
     initial value of the store, or of each key. With `shrink`, a rejection has a minimal set of contradicting outcomes.
     `independent` says whether Jepsen's values are pairs [key value]; by default, the history shows it.
-    The answer is undecided if the search exceeds `max_configurations` or `max_seconds`, or the whole process
-    `max_memory` bytes. It is also undecided if the history has no evidence, as when all operations timed out.
+    The answer is inconclusive if the search exceeds `max_configurations` or `max_seconds`, or the whole process
+    `max_memory` bytes. It is also inconclusive if the history has no evidence, as when all operations timed out.
 
-    Raises UnreadableError for an invalid history, ModelError for an unknown format, model or consistency.
+    Raises FormatError for an invalid history, UsageError for an unknown format, model or consistency.
     """
     start = time.monotonic()
     require_names(format, model)
     limits = Limits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
-        raise ModelError(f"max_configurations must be at least 1, not {max_configurations}")
+        raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
     history, form, model = read(source, format, model, initial, independent)
     model = fitted(model, history, line_of_initial=1 if initial is UNKNOWN else 0)
     if (consistency := consistency or model.consistencies[0]) not in model.consistencies:
         expected = ", ".join(model.consistencies)
-        raise ModelError(f"invalid consistency {consistency!r} for the model {model.name}: expected {expected}")
+        raise UsageError(f"invalid consistency {consistency!r} for the model {model.name}: expected {expected}")
     aim = {LINEARIZABLE: "linearizability", INVARIANTS: "its invariants only"}.get(consistency, consistency)
     judgement = HistoryJudgement(
         subject=history.name,
@@ -123,27 +122,31 @@ def judge_history(
         consistency=consistency,
     )
     decide = partial(
-        decided, watch=Watch(limits, progress), max_configurations=max_configurations, text=FORMATS[form].text
+        decided, budget=Budget(limits, progress), max_configurations=max_configurations, text=FORMATS[form].text
     )
     result = decide(judgement, shrink=shrink)
     if not result.why and (by_time := in_order_of_time(history)):
         other = decide(replace(judgement, history=by_time), shrink=False)
-        if not other.why and other.answer != result.answer:
-            why = f"the times go back: {result.answer} in the order of the lines, {other.answer} in that of the times"
+        if not other.why and other.verdict != result.verdict:
+            why = f"the times go back: {result.verdict} in the order of the lines, {other.verdict} in that of the times"
             result = replace(judgement, checked=0, why=f"{why}; sort the events, or give each an :index")
     return replace(result, details=dict(details(result)), seconds=time.monotonic() - start)
 
 
 def decided(
-    judgement: HistoryJudgement, watch: Watch, max_configurations: int | None, text: Callable[[Any], str], shrink: bool
+    judgement: HistoryJudgement,
+    budget: Budget,
+    max_configurations: int | None,
+    text: Callable[[Any], str],
+    shrink: bool,
 ) -> HistoryJudgement:
     """Return a judgement with the answer for its history."""
     model = judgement.model
     history = with_stale_reads_moved(judgement.history, model)
     parts = parts_of(model, history.calls)
-    judgement = with_anomaly(replace(judgement, history=history), parts, watch, max_configurations)
+    judgement = with_anomaly(replace(judgement, history=history), parts, budget, max_configurations)
     if judgement.is_accepted and model.needs_search and judgement.consistency == LINEARIZABLE:
-        judgement = with_search(judgement, parts, watch, max_configurations, text, shrink)
+        judgement = with_search(judgement, parts, budget, max_configurations, text, shrink)
     if judgement.is_accepted and (why := model.lacks_evidence(history, judgement.consistency)):
         judgement = replace(judgement, checked=0, why=why)
     return judgement
@@ -166,7 +169,7 @@ def read(
             model = model_of(model, form)
             try:
                 paired(history, with_refusals(FORMATS[form].read(lines, history), model, history))
-            except UnreadableError as error:
+            except FormatError as error:
                 raise lines.error(error.what + ("" if given else f" (read as --format {form})"), error.line) from None
     else:
         events = (replace(e, value=to_hashable(e.value), result=to_hashable(e.result)) for e in source)
@@ -175,13 +178,13 @@ def read(
         model = model_of(model, form)
         paired(history, with_refusals(events, model, history))
         if not history.events:
-            raise UnreadableError(history.name, 0, NO_OPERATIONS)
+            raise FormatError(history.name, 0, NO_OPERATIONS)
     if initial is not UNKNOWN:
         try:
             history.initial = FORMATS[form].value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
         except ValueError as error:
             problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
-            raise UnreadableError(history.name, 0, problem) from error
+            raise FormatError(history.name, 0, problem) from error
     return history, form, model
 
 
@@ -218,17 +221,17 @@ def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistor
 
 
 def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
-    """Return the model for a history. Raises UnreadableError, with the line, for an unsupported operation."""
+    """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
     for line, problem in unsupported(model, history):
         others = [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
         advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
-        raise UnreadableError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
+        raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
     try:
         return model.fitted(history)
-    except UnreadableError:
+    except FormatError:
         raise
     except ValueError as error:
-        raise UnreadableError(history.name, line_of_initial, f"invalid initial value: {error}") from error
+        raise FormatError(history.name, line_of_initial, f"invalid initial value: {error}") from error
 
 
 def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
@@ -269,7 +272,7 @@ def require_nothing_ignored(model: Model, call: ClientCall) -> None:
 
 
 def with_anomaly(
-    judgement: HistoryJudgement, parts: Sequence[HistoryPart], watch: Watch, max_configurations: int | None
+    judgement: HistoryJudgement, parts: Sequence[HistoryPart], budget: Budget, max_configurations: int | None
 ) -> HistoryJudgement:
     steps = 0
 
@@ -279,7 +282,7 @@ def with_anomaly(
         if max_configurations and steps > max_configurations:
             raise LimitError(f"max_configurations={max_configurations}")
         if steps % 1024 < more:
-            watch.require_within_limits(steps, 0, 0, judgement.checked)
+            budget.require_within_limits(steps, 0, 0, judgement.checked)
 
     try:
         for part in parts:
@@ -296,33 +299,36 @@ def with_anomaly(
 def with_search(
     judgement: HistoryJudgement,
     parts: Sequence[HistoryPart],
-    watch: Watch,
+    budget: Budget,
     max_configurations: int | None,
     text: Callable[[Any], str],
     shrink: bool,
 ) -> HistoryJudgement:
     model, steps = judgement.model, ModelSteps(judgement.model)
     groups, guide = [part.calls for part in parts], model.guided(judgement.history.calls)
-    results = search_all(groups, ModelSteps(guide), watch, max_configurations) if guide else []
+    results = search_all(groups, ModelSteps(guide), budget, max_configurations) if guide else []
     if not (guide and all(found.linearizable for found in results)):
-        results = search_all(groups, steps, watch, max_configurations)
-    judged, budget = tuple(zip(parts, results, strict=True)), SearchBudget(steps, watch, MAX_EXPLANATION_STEPS)
+        results = search_all(groups, steps, budget, max_configurations)
+    judged = tuple(zip(parts, results, strict=True))
+    explaining = SearchBudget(steps, budget, MAX_EXPLANATION_STEPS)
     decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
-    if impossible := [first_impossible(part, found, budget) for part, found in judged if found.linearizable is False]:
+    if impossible := [
+        first_impossible(part, found, explaining) for part, found in judged if found.linearizable is False
+    ]:
         first = min(impossible, key=lambda event: event.position)
-        advice = initial_value_advice(first.part, parts, model, text, watch, max_configurations)
+        advice = initial_value_advice(first.part, parts, model, text, budget, max_configurations)
         return replace(
             judgement,
             parts=judged,
             checked=sum(call.completed is not None and call.completed < first.position for call in decided),
             rejection=rejection_of(first, model, advice),
-            explanation=explain(first, budget) if shrink else first,
+            explanation=explain(first, explaining) if shrink else first,
         )
     why = ""
-    if undecided := [(part, found) for part, found in judged if found.linearizable is None]:
-        part, found = undecided[0]
+    if inconclusive := [(part, found) for part, found in judged if found.linearizable is None]:
+        part, found = inconclusive[0]
         why = f"stopped at {found.why}" + (f" at {keys_text(part)}" if keys_text(part) else "")
-        why += f", {len(undecided)} of {len(judged)} keys are undecided" if len(undecided) > 1 else ""
+        why += f", {len(inconclusive)} of {len(judged)} keys are inconclusive" if len(inconclusive) > 1 else ""
         why += "; the invariants hold (--consistency invariants)" if INVARIANTS in model.consistencies else ""
     return replace(judgement, parts=judged, checked=len(decided), why=why)
 
@@ -378,9 +384,9 @@ def details(judgement: HistoryJudgement) -> Iterator[tuple[str, Any]]:
     if stale := sum(call.is_stale for call in history.calls):
         yield "reads that may return any earlier state", stale
     yield from history.notes.items()
-    undecided = sum(found.linearizable is None for _, found in judged)
-    if undecided and explanation:
-        yield "keys that are undecided", undecided
+    inconclusive = sum(found.linearizable is None for _, found in judged)
+    if inconclusive and explanation:
+        yield "keys that are inconclusive", inconclusive
     if judged:
         yield "configurations", sum(found.configurations for _, found in judged)
 

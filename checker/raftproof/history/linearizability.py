@@ -23,11 +23,11 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from typing import Any
 
-from raftproof.budget import Watch
+from raftproof.budget import Budget
+from raftproof.errors import ModelError
 from raftproof.history.events import ClientCall
 from raftproof.history.models.base import Model, State
 from raftproof.history.values import distinct
-from raftproof.model import ModelError
 
 CONFIGURATIONS_PER_CHECK = FIRST_TURN_SIZE = 1 << 8
 """Configurations between two checks of the limits, and in the first turn of each part."""
@@ -156,21 +156,21 @@ def order_of(configuration: Configuration) -> tuple[ClientCall, ...]:
 
 
 def search(
-    calls: Sequence[ClientCall], steps: ModelSteps, watch: Watch, max_configurations: int | None = None
+    calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
 ) -> SearchResult:
     """Search for a linearization. Without a limit, the answer is exact."""
-    return search_all([calls], steps, watch, max_configurations)[0]
+    return search_all([calls], steps, budget, max_configurations)[0]
 
 
 def search_all(
-    groups: Sequence[Sequence[ClientCall]], steps: ModelSteps, watch: Watch, max_configurations: int | None = None
+    groups: Sequence[Sequence[ClientCall]], steps: ModelSteps, budget: Budget, max_configurations: int | None = None
 ) -> list[SearchResult]:
     """Search for a linearization of each group, in turns, until one group has none.
 
     With turns, a hard group does not delay the rejection of another one. `max_configurations` is the limit for all
     groups together.
     """
-    runs = {number: LinearizationSearch(calls, steps, watch) for number, calls in enumerate(groups)}
+    runs = {number: LinearizationSearch(calls, steps, budget) for number, calls in enumerate(groups)}
     results: dict[int, SearchResult] = {}
     left, turn = math.inf if max_configurations is None else max_configurations, FIRST_TURN_SIZE
     while runs:
@@ -190,7 +190,7 @@ def search_all(
 class LinearizationSearch:
     """One search, which can be interrupted. `calls` are in the order of their invocations."""
 
-    def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, watch: Watch) -> None:
+    def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
         self._known = sorted((call for call in calls if call.completed is not None), key=lambda c: c.completed or 0)
         self._unknown = [call for call in calls if call.completed is None]
         self._effects = [steps.effect(call) for call in self._known]
@@ -204,16 +204,16 @@ class LinearizationSearch:
         for number, effect in enumerate(map(steps.effect, self._unknown)):
             if not effect.is_read:
                 self._kinds[id(effect)] = effect, self._kinds.get(id(effect), (effect, 0))[1] | 1 << number
-        self._watch, self._found = watch, self._explore()
+        self._budget, self._found = budget, self._explore()
         self._furthest: list[Configuration] = []
         self._position = self.configurations = 0
 
     def resume(self, max_configurations: float) -> SearchResult:
-        """Continue until the search is decided, has this many configurations, or reaches a limit of the watch."""
+        """Continue until the search is decided, has this many configurations, or reaches a limit of the budget."""
         furthest, end = self._furthest, len(self._known)
         while (count := self.configurations) < max_configurations:
             if count % CONFIGURATIONS_PER_CHECK == 0 and (
-                why := self._watch.limit_reached(count, 0, self._position, end)
+                why := self._budget.limit_reached(count, 0, self._position, end)
             ):
                 return SearchResult(None, furthest, configurations=count, why=why)
             if (found := next(self._found, None)) is None:

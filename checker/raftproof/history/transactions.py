@@ -10,11 +10,11 @@ from functools import partial
 from itertools import groupby
 from typing import Any
 
+from raftproof.errors import FormatError
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.history.models.base import Anomaly, Model, SingleValueModel, State, StepCounter
 from raftproof.history.models.workloads import require
 from raftproof.history.values import distinct, name_of, same, short_text
-from raftproof.judgement import UnreadableError
 
 ISOLATION_LEVELS = (
     "strict-serializable", "strong-session-serializable", "serializable",
@@ -110,7 +110,7 @@ class ReadWriteRegister(MultiRegister):
             for _, key, value in actions(call.operation, UNKNOWN):
                 if (write := distinct((call.operation.key, key, value))) in written or same(value, model.first):
                     problem = f"key {short_text(key)} gets the value {short_text(value)} twice: expected unique values"
-                    raise UnreadableError(history.name, call.line, problem)
+                    raise FormatError(history.name, call.line, problem)
                 written.add(write)
         return model  # type: ignore[no-any-return]
 

@@ -16,7 +16,6 @@ from raftproof.model.properties import (
 from raftproof.model.system import (
     FORBID,
     Envelope,
-    ModelError,
     Network,
     NoticingScenario,
     Prohibition,
@@ -32,7 +31,6 @@ __all__ = [
     "Deliver",
     "Envelope",
     "Kind",
-    "ModelError",
     "Network",
     "NoticingScenario",
     "Process",

@@ -11,23 +11,12 @@ from typing import Any, NamedTuple
 from msgspec import Struct
 from msgspec.structs import replace
 
+from raftproof.errors import ModelError
 from raftproof.history import UNKNOWN, ClientCall, KeyValue, Model, Operation, Register
 from raftproof.history.linearizability import parts_of
 from raftproof.history.models.base import LINEARIZABLE
 from raftproof.history.values import distinct, to_hashable
-from raftproof.model import (
-    FORBID,
-    Deliver,
-    ModelError,
-    NoticingScenario,
-    Property,
-    Scenario,
-    Send,
-    Step,
-    Value,
-    always,
-    sometimes,
-)
+from raftproof.model import FORBID, Deliver, NoticingScenario, Property, Scenario, Send, Step, Value, always, sometimes
 from raftproof.model.equality import is_identical, require_identical
 from raftproof.model.system import noticing
 

@@ -19,8 +19,8 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import astuple
 
+from raftproof.errors import ModelError
 from raftproof.model.process import Value
-from raftproof.model.system import ModelError
 
 V = TypeVar("V", bound=Value)
 

@@ -10,7 +10,7 @@ Contents = frozenset[Any]
 
 
 class SetNetwork(set[Envelope]):
-    """LOSSY_DUPLICATING: a set that only grows."""
+    """DUPLICATING: a set that only grows."""
 
     def deliverable(self) -> Iterable[Envelope]:
         return self
@@ -51,7 +51,7 @@ class MultisetNetwork(dict[Envelope, int]):
 
 
 class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
-    """ORDERED: the messages on each link (receiver, sender), without empty queues."""
+    """FIFO: the messages on each link (receiver, sender), without empty queues."""
 
     def deliverable(self) -> Iterable[Envelope]:
         return [Envelope(to, sender, messages[0]) for (to, sender), messages in self.items()]
@@ -74,23 +74,23 @@ class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
 NetworkClass = type[SetNetwork] | type[MultisetNetwork] | type[QueuesNetwork]
 
 NETWORKS: dict[Network, NetworkClass] = {
-    Network.LOSSY_DUPLICATING: SetNetwork,
+    Network.DUPLICATING: SetNetwork,
     Network.UNORDERED: MultisetNetwork,
-    Network.ORDERED: QueuesNetwork,
+    Network.FIFO: QueuesNetwork,
 }
 
 
 def in_flight(network: Network, contents: Contents) -> list[Envelope]:
     """Return all messages, in an order that keeps that of each queue and does not depend on hashes."""
     items = sorted(contents, key=repr)
-    if network is Network.ORDERED:
+    if network is Network.FIFO:
         return [Envelope(to, sender, message) for (to, sender), messages in items for message in messages]
     return [envelope for envelope, count in items for _ in range(count)] if network is Network.UNORDERED else items
 
 
 def size(network: Network, contents: Contents) -> int:
     """Return the number of messages in flight."""
-    if network is Network.LOSSY_DUPLICATING:
+    if network is Network.DUPLICATING:
         return len(contents)
     return sum(held if network is Network.UNORDERED else len(held) for _, held in contents)
 

@@ -51,7 +51,7 @@ class Deferral(enum.Enum):
 DEFER: Final = Deferral.DEFER
 """Returned by `Process.step` to leave a message in the network for a later state.
 
-On an ORDERED network, all messages behind it wait too.
+On a FIFO network, all messages behind it wait too.
 """
 
 

@@ -5,7 +5,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from raftproof.model.system import ModelError, is_hashable
+from raftproof.errors import ModelError, RaftproofError
+from raftproof.model.system import is_hashable
 
 Scope = Literal["process", "pair", "cluster", "step"]
 Predicate = Callable[..., bool]
@@ -45,7 +46,7 @@ class Property:
     - `symmetric`: whether a predicate over steps is independent of process names.
     - `explain`: takes the arguments of the predicate, and returns in words why they break the property.
     - `trigger`, `unfair`: see `leads_to` and `eventually`.
-    - `witness`: a `sometimes` property without which this one says nothing; `explore` checks it too.
+    - `witness`: a `sometimes` property without which this one says nothing; `check` checks it too.
     """
 
     name: str
@@ -102,7 +103,7 @@ class Property:
         """
         try:
             answer: Any = self.judge(*seen)
-        except (MemoryError, ModelError):
+        except (MemoryError, RaftproofError):
             raise
         except Exception as error:
             raise ModelError(
@@ -182,7 +183,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
     """Claim that a goal state remains reachable from every reachable state (AG EF goal).
 
     If the network may lose messages, the goal must be reachable even if all messages in it are lost now. On UNORDERED
-    and ORDERED networks, losses are events, so AG EF already includes them. On LOSSY_DUPLICATING networks, messages are
+    and FIFO networks, losses are events, so AG EF already includes them. On DUPLICATING networks, messages are
     never removed. There, the goal must be reachable from every reachable combination of process states and ghost with
     an empty network. Messages that are sent later may arrive.
 
@@ -194,7 +195,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
     """Claim that in every reachable state, some event changes the state.
 
-    A state in which `unless` is true of all processes (pairs, the cluster) is a proper end. A LOSSY_DUPLICATING network
+    A state in which `unless` is true of all processes (pairs, the cluster) is a proper end. A DUPLICATING network
     can still deliver each message once for each time it was sent: a state that needs a duplicate is a deadlock.
     `recoverable` finds the states that are stuck after a loss.
     """
@@ -207,11 +208,11 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     For a goal of all processes, use over="cluster".
 
     Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
-    deliverable is delivered in the end. So a LOSSY_DUPLICATING network loses no message here; other lossy networks may
+    deliverable is delivered in the end. So a DUPLICATING network loses no message here; other lossy networks may
     lose all. A duplicate may come, but need not. An input or Deliver for which `unfair(input)` is true need never
     happen: use this for crashes.
 
-    On a LOSSY_DUPLICATING network, an input that only sends messages again happens in the end if it stays possible. A
+    On a DUPLICATING network, an input that only sends messages again happens in the end if it stays possible. A
     process cannot avoid its other inputs that way: declare those inputs unfair.
     """
     return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)

@@ -6,23 +6,30 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
+from raftproof.errors import ModelError
 from raftproof.model.process import Process, Step, Value
 
 
-class Network(enum.Enum):
+class Network(enum.StrEnum):
     """The three kinds of network.
 
-    LOSSY_DUPLICATING: a set that only grows. A sent message may be delivered at any later time, any number of times, or
+    DUPLICATING: a set that only grows. A sent message may be delivered at any later time, any number of times, or
     never. This includes loss, duplication and reordering.
 
     UNORDERED: a multiset. Each message is delivered at most once, in any order.
 
-    ORDERED: a queue for each pair of sender and receiver. Each message is delivered at most once, in order.
+    FIFO: a queue for each pair of sender and receiver. Each message is delivered at most once, in order.
     """
 
-    LOSSY_DUPLICATING = "lossy-duplicating"
+    DUPLICATING = "duplicating"
     UNORDERED = "unordered"
-    ORDERED = "ordered"
+    FIFO = "fifo"
+
+    @classmethod
+    def _missing_(cls, value: object) -> "Network | None":
+        """Read the names in files and adapters of earlier versions."""
+        old = {"lossy-duplicating": "duplicating", "any": "duplicating", "at-most-once": "unordered", "ordered": "fifo"}
+        return cls(old[value]) if isinstance(value, str) and value in old else None
 
 
 class Envelope(NamedTuple):
@@ -31,10 +38,6 @@ class Envelope(NamedTuple):
     to: int
     sender: int
     message: Value
-
-
-class ModelError(Exception):
-    """The model or the request is invalid; the text names the error and its solution."""
 
 
 UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
@@ -70,7 +73,7 @@ class Scenario(Protocol):
     writes).
 
     Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
-    delivery is forbidden stays in the network; on an ORDERED network it also blocks all messages behind it. To let a
+    delivery is forbidden stays in the network; on a FIFO network it also blocks all messages behind it. To let a
     process ignore a message, return None from `Process.step`.
 
     If the process raises, there is no step. The exception is a violation, unless `observe` returns FORBID before it
@@ -150,33 +153,33 @@ def noticing(scenario: Scenario) -> NoticingScenario:
 class System:
     """A closed system of processes; pids are the positions in `processes`.
 
-    `lossy` says whether UNORDERED and ORDERED networks may drop messages. An ORDERED network drops only the head of a
-    queue: any other loss is equivalent to a later loss of the head. LOSSY_DUPLICATING networks always may.
+    `lossy` says whether UNORDERED and FIFO networks may drop messages. A FIFO network drops only the head of a
+    queue: any other loss is equivalent to a later loss of the head. DUPLICATING networks always may.
 
-    `relabel(value, permutation)` renames the pids in a state, input, message or ghost: pid i becomes permutation[i].
+    `permute(value, permutation)` renames the pids in a state, input, message or ghost: pid i becomes permutation[i].
     Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
     to renaming.
 
     `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
     the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
-    cannot cause a wrong verdict. `relabel` must rename summaries too.
+    cannot cause a wrong verdict. `permute` must rename summaries too.
 
     With `audit`, a complete exploration is followed by a search for mistakes in the model: it lists the inputs and
-    messages without an effect, and verifies `relabel` under the renamings that the exploration did not try.
+    messages without an effect, and verifies `permute` under the renamings that the exploration did not try.
     """
 
     processes: Sequence[Process]
-    network: Network = Network.LOSSY_DUPLICATING
+    network: Network = Network.DUPLICATING
     lossy: bool = True
     scenario: Scenario | None = None
-    relabel: Callable[[Any, tuple[int, ...]], Any] | None = None
+    permute: Callable[[Any, tuple[int, ...]], Any] | None = None
     summarize: Callable[[Any, Any], Value] | None = None
     audit: bool = True
 
     @property
     def loses_messages(self) -> bool:
         """Whether the network may lose messages."""
-        return self.lossy or self.network is Network.LOSSY_DUPLICATING
+        return self.lossy or self.network is Network.DUPLICATING
 
     def __post_init__(self) -> None:
         if not self.processes:
@@ -192,4 +195,6 @@ class System:
         if self.scenario is not None and self.scenario.initial is None:
             raise ModelError("a scenario's ghost cannot be None; begin with () instead")
         if not isinstance(self.network, Network):
-            raise ModelError(f"network must be one of {', '.join(map(str, Network))}, not {self.network!r}")
+            raise ModelError(
+                f"network must be one of {', '.join(f'Network.{each.name}' for each in Network)}, not {self.network!r}"
+            )

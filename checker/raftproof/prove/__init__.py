@@ -3,13 +3,12 @@
 from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
 from raftproof.prove.quorum.theorems import prove_quorums
 from raftproof.prove.quorum.weights import WeightsResult, check_weights
-from raftproof.prove.results import Outcome, ProofVerdict, verdict_of
+from raftproof.prove.results import Outcome, verdict_of
 from raftproof.prove.safety.induction import SafetyProof, prove_raft
 
 __all__ = [
     "DisjointQuorums",
     "Outcome",
-    "ProofVerdict",
     "RuleResult",
     "SafetyProof",
     "WeightsResult",

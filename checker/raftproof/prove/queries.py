@@ -7,7 +7,8 @@ from typing import Any
 
 import z3
 
-from raftproof.prove.results import Outcome, Status
+from raftproof.prove.results import Outcome
+from raftproof.verdict import Verdict
 
 RESOURCES_PER_QUERY = 10_000_000
 """The limit of a query in Z3's resource units, about ten seconds of work."""
@@ -33,7 +34,7 @@ class Query:
 class Finding:
     """The result of a query or an argument: `detail` as in `Outcome`, and the shown terms of a counterexample."""
 
-    status: Status
+    verdict: Verdict
     detail: str = ""
     values: Mapping[str, int] = field(default_factory=dict)
 
@@ -56,7 +57,7 @@ class Theorem:
         result = self.argument()
         found = result if isinstance(result, Finding) else follow(result)
         seconds = time.perf_counter() - started
-        return Outcome(self.name, self.meaning, self.source, found.status, seconds, found.detail)
+        return Outcome(self.name, self.meaning, self.source, found.verdict, seconds, found.detail)
 
 
 def answer_of(solver: Any, rlimit: int) -> Any:
@@ -81,7 +82,7 @@ def ask(query: Query) -> Finding:
         return Finding("proved")
     if answer != z3.sat:
         reason = str(solver.reason_unknown())
-        return Finding("unknown", REASONS.get(reason, reason))
+        return Finding("inconclusive", REASONS.get(reason, reason))
     model = solver.model()
     values = {name: model.eval(term, model_completion=True).as_long() for name, term in query.shown}
     return Finding("refuted", values=values)
@@ -91,9 +92,9 @@ def follow(queries: Iterable[Query]) -> Finding:
     """Ask queries in order, and stop at the first that is not proved: later ones depend on it."""
     for query in queries:
         answer = ask(query)
-        if answer.status == "refuted":
+        if answer.verdict == "refuted":
             values = ", ".join(f"{name} = {value}" for name, value in answer.values.items())
             return Finding("refuted", f"{query.title}: false for {values}", answer.values)
-        if answer.status == "unknown":
-            return Finding("unknown", f"Z3 does not know whether {query.title}: {answer.detail}")
+        if answer.verdict == "inconclusive":
+            return Finding("inconclusive", f"Z3 does not know whether {query.title}: {answer.detail}")
     return Finding("proved")

@@ -3,12 +3,9 @@
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
 from itertools import islice
-from typing import Any, Literal
+from typing import Any
 
-Status = Literal["proved", "refuted", "unknown"]
-
-ProofVerdict = Literal["proved", "refuted", "inconclusive", "vacuous"]
-"""`vacuous`: the system is safe only because no quorum exists and it can do nothing."""
+from raftproof.verdict import Verdict
 
 MAX_NAMES = 12
 """Larger sets of servers are abbreviated in messages."""
@@ -19,14 +16,14 @@ class Outcome:
     """The result of proving one theorem.
 
     `meaning` is the theorem in one sentence, `source` its reference, `seconds` the duration. `detail` is a message for
-    the user: the counterexample of a refuted theorem, the reason for "unknown", or a witness. `counterexample` is a
-    counterexample that needs several lines. `queries` is the number of queries to Z3, if counted.
+    the user: the counterexample of a refuted theorem, the reason for "inconclusive", or a witness. `counterexample` is
+    a counterexample that needs several lines. `queries` is the number of queries to Z3, if counted.
     """
 
     name: str
     meaning: str
     source: str
-    status: Status
+    verdict: Verdict
     seconds: float
     detail: str = ""
     counterexample: str = ""
@@ -34,15 +31,17 @@ class Outcome:
 
     def to_dict(self) -> dict[str, Any]:
         """Return the outcome as plain JSON values."""
-        return {**asdict(self), "seconds": round(self.seconds, 6)}
+        plain = {**asdict(self), "seconds": round(self.seconds, 6)}
+        plain["status"] = plain.pop("verdict")  # its key in the schema raftproof/1
+        return plain
 
 
-def verdict_of(outcomes: Iterable[Outcome]) -> ProofVerdict:
+def verdict_of(outcomes: Iterable[Outcome]) -> Verdict:
     """Return the overall verdict: refuted outcomes count first, then unknown ones."""
-    found = {outcome.status for outcome in outcomes}
+    found = {outcome.verdict for outcome in outcomes}
     if "refuted" in found:
         return "refuted"
-    return "inconclusive" if "unknown" in found or not found else "proved"
+    return "inconclusive" if "inconclusive" in found or not found else "proved"
 
 
 def in_words(servers: Sequence[int]) -> str:

@@ -7,7 +7,8 @@ from typing import Any
 import msgspec
 
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
-from raftproof.model import ModelError, Network
+from raftproof.errors import UsageError
+from raftproof.model import Network
 
 
 @dataclass(frozen=True)
@@ -36,7 +37,7 @@ class Bounds:
     - candidates: term -> the only server that may start an election for it (no entry: any server).
     - cut: pairs of servers between which no message arrives.
 
-    Raises ModelError, naming the bound, for invalid values.
+    Raises UsageError, naming the bound, for invalid values.
     """
 
     servers: int = 3
@@ -57,14 +58,14 @@ class Bounds:
     saved_commits: bool = False
     batch: int = 8
     batch_bytes: int = MAX_APPEND_BYTES
-    network: Network = Network.LOSSY_DUPLICATING
+    network: Network = Network.DUPLICATING
     lossy: bool = True
     candidates: dict[int, int] = field(default_factory=dict)
     cut: tuple[tuple[int, int], ...] = ()
 
     def __post_init__(self) -> None:
         for fault in (*number_faults(self), *choice_faults(self), *server_faults(self)):
-            raise ModelError(fault)
+            raise UsageError(fault)
 
     @property
     def all_servers(self) -> int:
@@ -77,18 +78,18 @@ class Bounds:
         return not (self.candidates or self.cut or self.torn_steps)
 
     def raft(self, variant: type[Raft] = Raft) -> Raft:
-        """Return the protocol for this cluster, perhaps with other rules. Raises ModelError if they refuse it."""
+        """Return the protocol for this cluster, perhaps with other rules. Raises UsageError if they refuse it."""
         # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
         spares = self.spares if self.spares > 1 else 0
         try:
             return variant(self.servers, self.batch, self.batch_bytes, spares=spares, pre_vote=self.pre_vote)
         except Exception as error:
-            raise ModelError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
+            raise UsageError(f"cannot create {variant.__name__} for {self.as_options()}: {error!r}") from error
 
     def in_words(self) -> str:
         """Return the bounds in words, as shown with the verdict."""
         losses = "messages lost" if self.lossy else "no message lost"
-        if self.network is Network.LOSSY_DUPLICATING:
+        if self.network is Network.DUPLICATING:
             losses = "messages lost, repeated, reordered"
         parts = [
             counted(self.servers, "server", "servers"),
@@ -155,14 +156,14 @@ class Bounds:
 
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
-        """Return the bounds from the result of `to_dict`. Raises ModelError if they are invalid."""
+        """Return the bounds from the result of `to_dict`. Raises UsageError if they are invalid."""
         differing = {field.name for field in fields(Bounds)} ^ (set(plain) | NEWER)
         if differing:
-            raise ModelError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")
+            raise UsageError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")
         try:
             return msgspec.convert(plain, Bounds, str_keys=True)
         except msgspec.ValidationError as error:
-            raise ModelError(f"invalid bounds of a Raft model: {error}") from error
+            raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
 
 NEWER = {"changes", "spares", "learners", "pre_vote", "saved_commits", "batch_bytes"}
@@ -205,8 +206,8 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
     for name in ("forwarding", "learners", "pre_vote", "torn_steps", "saved_commits", "lossy"):
         if type(getattr(bounds, name)) is not bool:
             yield f"{name} must be true or false, not {getattr(bounds, name)!r}"
-    if bounds.network is Network.LOSSY_DUPLICATING and not bounds.lossy:
-        yield "a lossy-duplicating network may always lose messages; choose unordered or ordered"
+    if bounds.network is Network.DUPLICATING and not bounds.lossy:
+        yield "a duplicating network may always lose messages; choose unordered or fifo"
     if (bounds.spares or bounds.learners) and not bounds.changes:
         yield "spares and learners need changes of at least 1"
     if bounds.torn_steps and not bounds.crashes:

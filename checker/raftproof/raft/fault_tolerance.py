@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import RaftError, Role
-from raftproof.budget import Limits, Watch
-from raftproof.engine import Counterexample, Progress
+from raftproof.budget import Budget, Limits, Progress
+from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
@@ -307,7 +307,7 @@ def explore_failures(
 
     `variant` is the protocol, possibly a broken one. With `pre_vote`, servers start an election only if they would win
     it (PreVote): a wrong rule can make them always refuse each other. Ctrl-C and `max_seconds` end the search.
-    Unfinished rows are left out, so every row in the table is certain. Raises ModelError for an invalid limit.
+    Unfinished rows are left out, so every row in the table is certain. Raises UsageError for an invalid limit.
     """
     explorer = Explorer(variant, max_seconds, progress)
     limit = None
@@ -319,7 +319,7 @@ def explore_failures(
         limit = str(unfinished)
     except KeyboardInterrupt:
         limit = INTERRUPTED
-    return FailureTable(tuple(explorer.rows), limit, explorer.watch.seconds)
+    return FailureTable(tuple(explorer.rows), limit, explorer.budget.seconds)
 
 
 class Explorer:
@@ -331,11 +331,11 @@ class Explorer:
         self._variant = variant
         self._max_seconds = max_seconds
         self._progress = progress
-        self.watch = Watch(Limits(max_seconds=max_seconds), None)
+        self.budget = Budget(Limits(max_seconds=max_seconds), None)
         self.rows: list[FailureRow] = []
 
     def add_row(self, bounds: Bounds) -> None:
-        begun = self.watch.seconds
+        begun = self.budget.seconds
         size = counted(bounds.servers, "server", "servers")
         self._note(f"the run of {size}")
         run = self._run(bounds)
@@ -345,14 +345,14 @@ class Explorer:
         members = bounds.raft() if bounds.changes else None
         found = (self._cell(failures, reached, continuations, members) for failures in range(bounds.all_servers + 1))
         cells = tuple(cell for cell in found if cell.situations)
-        seconds = self.watch.seconds - begun
+        seconds = self.budget.seconds - begun
         self.rows.append(FailureRow(bounds, run.states, len(reached), len(continuations.hopeless), seconds, cells))
 
     def _run(self, bounds: Bounds) -> "CoveringSearch":
         from raftproof.engine.covering.search import CoveringSearch  # importing compiled code is slow
 
         system = raft_system(bounds, self._variant, CarefulProcess)
-        left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.watch.seconds)
+        left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
         run = CoveringSearch(system, (), Limits(max_seconds=left), self._progress)
         run.run()
         if run.counterexample is not None:
@@ -387,10 +387,10 @@ class Explorer:
 
     def _note(self, text: str) -> None:
         if self._progress:
-            self._progress(Progress(0, 0, 0, 0, self.watch.seconds, text))
+            self._progress(Progress(0, 0, 0, 0, self.budget.seconds, text))
 
     def _tick(self) -> None:
-        limit = self.watch.limit_reached(0, 0, 0, 0)
+        limit = self.budget.limit_reached(0, 0, 0, 0)
         if limit is not None:
             raise UnfinishedError(limit)
 

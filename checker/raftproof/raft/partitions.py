@@ -9,10 +9,11 @@ from functools import partial
 from itertools import groupby, product
 from typing import Any
 
-from raftproof.engine import Mode, Result, explore
+from raftproof.engine import Mode, Result, check
 from raftproof.engine.partitions import Cell
 from raftproof.engine.symmetry import AsymmetryError
-from raftproof.model import FORBID, ModelError, NoticingScenario, Step, System, Value
+from raftproof.errors import UsageError
+from raftproof.model import FORBID, NoticingScenario, Step, System, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import arcs_of, differs_from_raft
 from raftproof.raft.process import Node
@@ -92,15 +93,15 @@ class RaftCheck:
         whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=self.variant is not None)
         return replace(whole, scenario=CellObserver(self.bounds, cell)) if cell else whole
 
-    def explore(self, cell: Cell, **options: Any) -> Result:
+    def check(self, cell: Cell, **options: Any) -> Result:
         if self.code != code_of(self.variant):
-            raise ModelError(f"the code of {self.variant} has changed, or is different on a worker")
+            raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         variant = variant_named(self.variant)
         known = (*raft_properties(self.bounds), *on_request(self.bounds, variant), differs_from_raft(self.bounds))
         chosen = [checked for checked in known if checked.name in self.properties]
         trace_arcs = partial(arcs_of, self.bounds, variant)
         options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
         with suppress(AsymmetryError):  # own rules may treat the servers differently
-            return explore(self.system(cell), chosen, symmetry=self.symmetry, **options)
+            return check(self.system(cell), chosen, symmetry=self.symmetry, **options)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared
-        return explore(self.system(cell), chosen, symmetry=False, **options)
+        return check(self.system(cell), chosen, symmetry=False, **options)

@@ -182,7 +182,7 @@ class RaftProcess:
         disk = disk_after(node.disk, done)
         has_answered = any(isinstance(output, core.Apply | core.ReadReady) for output in done)
         is_as_before = disk == node.disk and not sends_of(done) and not has_answered
-        may_lose = self.bounds.lossy or self.bounds.network is Network.LOSSY_DUPLICATING
+        may_lose = self.bounds.lossy or self.bounds.network is Network.DUPLICATING
         is_as_after = disk == disk_after(node.disk, outputs) and (may_lose or not sends_of(rest))
         if is_as_before or is_as_after:
             return DEFER
@@ -304,22 +304,22 @@ def sends_of(outputs: tuple[core.Output, ...]) -> tuple[Send, ...]:
 
 
 @lru_cache(100_000)
-def relabel_node(node: Node, permutation: Permutation) -> Node:
+def permute_node(node: Node, permutation: Permutation) -> Node:
     return replace(
         node,
-        server=relabel_server(node.server, permutation),
-        disk=relabel_disk(node.disk, permutation),
-        applied=relabel_entries(node.applied, permutation),
+        server=permute_server(node.server, permutation),
+        disk=permute_disk(node.disk, permutation),
+        applied=permute_entries(node.applied, permutation),
     )
 
 
 @lru_cache(100_000)
-def relabel_server(state: core.ServerState, permutation: Permutation) -> core.ServerState:
+def permute_server(state: core.ServerState, permutation: Permutation) -> core.ServerState:
     return replace(
         state,
         id=permutation[state.id],
         voted_for=_renamed(state.voted_for, permutation),
-        log=relabel_log(state.log, permutation),
+        log=permute_log(state.log, permutation),
         leader_id=_renamed(state.leader_id, permutation),
         votes_granted=frozenset(permutation[server] for server in state.votes_granted),
         next_index=_reordered(state.next_index, permutation),
@@ -330,34 +330,34 @@ def relabel_server(state: core.ServerState, permutation: Permutation) -> core.Se
 
 
 @lru_cache(100_000)
-def relabel_disk(disk: core.DurableState, permutation: Permutation) -> core.DurableState:
-    return replace(disk, voted_for=_renamed(disk.voted_for, permutation), log=relabel_log(disk.log, permutation))
+def permute_disk(disk: core.DurableState, permutation: Permutation) -> core.DurableState:
+    return replace(disk, voted_for=_renamed(disk.voted_for, permutation), log=permute_log(disk.log, permutation))
 
 
-def relabel_log(log: core.Log, permutation: Permutation) -> core.Log:
+def permute_log(log: core.Log, permutation: Permutation) -> core.Log:
     """Rename the servers in all configurations of a log."""
     if log.snapshot.configuration is None and not any(entry.configuration for entry in whole(log)):
         return log
     return replace(
-        log, entries=relabel_entries(log.entries, permutation), snapshot=relabel_snapshot(log.snapshot, permutation)
+        log, entries=permute_entries(log.entries, permutation), snapshot=permute_snapshot(log.snapshot, permutation)
     )
 
 
-def relabel_entries(entries: core.Entries, permutation: Permutation) -> core.Entries:
-    return tuple([relabel_entry(entry, permutation) if entry.configuration else entry for entry in entries])
+def permute_entries(entries: core.Entries, permutation: Permutation) -> core.Entries:
+    return tuple([permute_entry(entry, permutation) if entry.configuration else entry for entry in entries])
 
 
-def relabel_entry(entry: core.Entry, permutation: Permutation) -> core.Entry:
-    return replace(entry, configuration=relabel_configuration(entry.configuration, permutation))
+def permute_entry(entry: core.Entry, permutation: Permutation) -> core.Entry:
+    return replace(entry, configuration=permute_configuration(entry.configuration, permutation))
 
 
-def relabel_snapshot(snapshot: core.Snapshot, permutation: Permutation) -> core.Snapshot:
-    content = snapshot.content and saved(relabel_entries(entries_in(snapshot.content), permutation))
-    configuration = relabel_configuration(snapshot.configuration, permutation)
+def permute_snapshot(snapshot: core.Snapshot, permutation: Permutation) -> core.Snapshot:
+    content = snapshot.content and saved(permute_entries(entries_in(snapshot.content), permutation))
+    configuration = permute_configuration(snapshot.configuration, permutation)
     return replace(snapshot, content=content, configuration=configuration)
 
 
-def relabel_configuration(
+def permute_configuration(
     configuration: core.Configuration | None, permutation: Permutation
 ) -> core.Configuration | None:
     if configuration is None:
@@ -367,13 +367,13 @@ def relabel_configuration(
 
 
 @lru_cache(100_000)
-def relabel_message(message: Any, permutation: Permutation) -> Any:
+def permute_message(message: Any, permutation: Permutation) -> Any:
     """Rename the servers in a message or an input."""
     match message:
         case core.AppendEntries(entries=entries) if any(entry.configuration for entry in entries):
-            return replace(message, entries=relabel_entries(entries, permutation))
+            return replace(message, entries=permute_entries(entries, permutation))
         case core.InstallSnapshot(snapshot=snapshot):
-            return replace(message, snapshot=relabel_snapshot(snapshot, permutation))
+            return replace(message, snapshot=permute_snapshot(snapshot, permutation))
         case core.ForwardedRequest(change=core.Change() as change) | core.ClientRequest(change=core.Change() as change):
             return replace(message, change=replace(change, server=permutation[change.server]))
         case core.TransferLeadership(target):

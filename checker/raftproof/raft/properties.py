@@ -8,7 +8,8 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import INVARIANTS, one_vote_a_term, terms_never_go_back
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Step as CoreStep
-from raftproof.model import Deliver, ModelError, Network, Property, Scope, always, always_step, sometimes
+from raftproof.errors import UsageError
+from raftproof.model import Deliver, Network, Property, Scope, always, always_step, sometimes
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.contract import contract
@@ -181,7 +182,7 @@ def may_install_snapshots(bounds: Bounds) -> bool:
     later term.
     """
     is_sent = max(bounds.entries, bounds.reads, bounds.heartbeats, bounds.transfers) > 0 or bounds.terms >= 2
-    in_order = bounds.network is Network.ORDERED and not bounds.lossy
+    in_order = bounds.network is Network.FIFO and not bounds.lossy
     return bounds.compactions >= 1 and bounds.servers >= 3 and is_sent and (bounds.terms >= 2 or not in_order)
 
 
@@ -190,7 +191,7 @@ def may_fall_behind(bounds: Bounds) -> bool:
 
     Without loss and reordering, the first entry always arrives before it is sent again with the second.
     """
-    return bounds.entries >= 1 and bounds.batch >= 2 and (bounds.lossy or bounds.network is not Network.ORDERED)
+    return bounds.entries >= 1 and bounds.batch >= 2 and (bounds.lossy or bounds.network is not Network.FIFO)
 
 
 def refuses_stale_log(before: Node, input: Any, step: Any) -> bool:
@@ -294,7 +295,7 @@ WITNESSES = (
     witness(
         "AppendEntries reaches back behind a snapshot",
         # This takes repeated messages, or several messages in flight at the same time.
-        lambda bounds: bounds.compactions >= 1 and bounds.servers >= 2 and bounds.network is Network.LOSSY_DUPLICATING,
+        lambda bounds: bounds.compactions >= 1 and bounds.servers >= 2 and bounds.network is Network.DUPLICATING,
         appends_before_snapshot,
     ),
     witness(
@@ -395,10 +396,10 @@ def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ..
 
 
 def claim_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return a safety property, or one that is checked only on request. Raises ModelError."""
+    """Return a safety property, or one that is checked only on request. Raises UsageError."""
     known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
     if name not in known:
-        raise ModelError(f"there is no property {name!r}; there are: {', '.join(known)}")
+        raise UsageError(f"there is no property {name!r}; there are: {', '.join(known)}")
     return known[name]
 
 

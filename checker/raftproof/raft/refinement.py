@@ -20,7 +20,8 @@ import msgspec
 from raftimpl import trace
 from raftimpl.core import types as core
 from raftproof.engine import Counterexample
-from raftproof.model import Deliver, ModelError, Property, Step, always_step
+from raftproof.errors import ModelError
+from raftproof.model import Deliver, Property, Step, always_step
 from raftproof.raft.process import (
     Announcement,
     Crash,
@@ -28,8 +29,8 @@ from raftproof.raft.process import (
     ModelInput,
     Node,
     entries_in,
-    relabel_message,
-    relabel_server,
+    permute_message,
+    permute_server,
     whole,
 )
 from raftproof.refinement.actions import Actions, ActionSequence, Refused
@@ -165,16 +166,16 @@ class Refinement:
                 raise ModelError(
                     f"{NAME!r} was claimed of {len(names)} servers; a leader has {len(server.match_index)}"
                 )
-            return relabel_server(visible(server, len(names)), names)
+            return permute_server(visible(server, len(names)), names)
 
         before = renamed(step.before)
         sends = ((names[s.to] if isinstance(s.message, RESPONSES) else 0, s.message) for s in step.sends)
         voters = frozenset([names[server] for server in self._voters])
         return Observed(
             before,
-            core.Receive(1, relabel_message(received.message, names)) if received else None,
+            core.Receive(1, permute_message(received.message, names)) if received else None,
             before if step.after is step.before else renamed(step.after),
-            tuple(core.Send(to, relabel_message(message, names)) for to, message in dict.fromkeys(sends)),
+            tuple(core.Send(to, permute_message(message, names)) for to, message in dict.fromkeys(sends)),
             renamed(step.restarted) if step.restarted else None,
             voters,
         )

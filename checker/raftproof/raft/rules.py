@@ -11,7 +11,7 @@ from types import ModuleType
 
 from raftimpl.core.raft import Raft
 from raftproof.engine.semantics import describe
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.mutants import mutant_named
 from raftproof.tasks import PACKAGES, digest_of, source_digest
 
@@ -20,7 +20,7 @@ DIGESTS: dict[ModuleType, str] = {}
 
 
 def variant_name(mutant: str | None, rules: str | None) -> str | None:
-    """Return the name for the options --mutant and --rules. Raises ModelError for invalid rules."""
+    """Return the name for the options --mutant and --rules. Raises UsageError for invalid rules."""
     if rules is not None:
         own = import_rules(rules)
         if all(getattr(own, rule) is method for rule, method in vars(Raft).items() if callable(method)):
@@ -46,7 +46,7 @@ def variant_text(name: str | None) -> str:
 
 
 def variant_named(name: str | None) -> type[Raft]:
-    """Return the class of a variant. Raises ModelError. It imports a module: never pass it a name from a file."""
+    """Return the class of a variant. Raises UsageError. It imports a module: never pass it a name from a file."""
     mutant, rules = split_name(name)
     own = import_rules(rules) if rules else Raft
     broken = mutant_named(mutant).variant if mutant else Raft
@@ -56,7 +56,7 @@ def variant_named(name: str | None) -> type[Raft]:
 
 
 def code_of(variant: str | None) -> str:
-    """Return a hash of the code of raftproof and of a variant. Raises ModelError."""
+    """Return a hash of the code of raftproof and of a variant. Raises UsageError."""
     if not (rules := split_name(variant)[1]):
         return source_digest()
     import_rules(rules)
@@ -79,10 +79,10 @@ def import_with_digest(name: str) -> tuple[ModuleType, str]:
 
 
 def import_rules(name: str) -> type[Raft]:
-    """Import a class, from an installed module or from the current folder. Raises ModelError."""
+    """Import a class, from an installed module or from the current folder. Raises UsageError."""
     module, _, attribute = name.partition(":")
     if not all(part.isidentifier() for part in (*module.split("."), attribute)) or module.endswith(".py"):
-        raise ModelError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")
+        raise UsageError(f"invalid --rules {name!r}: expected MODULE:CLASS, such as my_rules:MyRaft for my_rules.py")
     if str(Path.cwd()) not in sys.path:
         sys.path.append(str(Path.cwd()))
     try:
@@ -92,5 +92,5 @@ def import_rules(name: str) -> type[Raft]:
             found(3, 1, 1, spares=0, pre_vote=False)  # all commands call the constructor like this
             return found
     except (Exception, SystemExit) as error:
-        raise ModelError(f"cannot load --rules {name}: {describe(error)}") from error
-    raise ModelError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft in {loaded}")
+        raise UsageError(f"cannot load --rules {name}: {describe(error)}") from error
+    raise UsageError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft in {loaded}")

@@ -59,9 +59,9 @@ def figures(state: GlobalState) -> dict[str, int]:
 
 
 NETWORKS: Mapping[Network, str] = {
-    Network.LOSSY_DUPLICATING: "any",
+    Network.DUPLICATING: "any",
     Network.UNORDERED: "at-most-once",
-    Network.ORDERED: "fifo",
+    Network.FIFO: "fifo",
 }
 
 

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterator, Sequence
 from dataclasses import asdict, replace
 from typing import NamedTuple
 
-from raftproof.budget import Limits, Watch, default_memory
+from raftproof.budget import Budget, Limits, default_memory
 from raftproof.engine import Mode, Result
 from raftproof.engine.partitions import MIN_CELL_BYTES, lacks_time
 from raftproof.model import Kind
@@ -192,7 +192,7 @@ def run_task(task: SuiteTask) -> Result:
     if seconds is not None:  # the search looks at the clock only between steps, and a rule may never return
         signal.signal(signal.SIGALRM, signal.default_int_handler)
         signal.setitimer(signal.ITIMER_REAL, min(seconds, MAX_ALARM_S) + GRACE_S)
-    result = task.problem.explore((), **asdict(task.limits), workers=1)
+    result = task.problem.check((), **asdict(task.limits), workers=1)
     return replace(result, limit="max_seconds") if seconds is not None and result.limit == "interrupted" else result
 
 
@@ -216,7 +216,7 @@ def run_suite(
         memory = limits.max_memory or default_memory()
         width = max(1, min(width, memory // MIN_CELL_BYTES))
         limits = replace(limits, max_memory=memory // width)
-    watch = Watch(replace(limits, max_states=limits.max_states or MAX_STATES), None)
+    budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
     awaited = set(range(len(suite)))
     must_differ = variant is not None
 
@@ -225,7 +225,7 @@ def run_suite(
         names = [name for name in part.claims if name in only or not only]
         names += [*part.witnesses, DIFFERS] if must_differ else part.witnesses
         problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
-        return SuiteTask(position, problem, watch.remaining_limits())
+        return SuiteTask(position, problem, budget.remaining_limits())
 
     waiting = (task_at(position) for position in range(len(suite)) if position in awaited)
     for task, found in tasks.completed(run_task, waiting, width):
@@ -236,7 +236,7 @@ def run_suite(
         awaited.discard(task.position)
         if result and (result.counterexample or lacks_time(result)):
             awaited -= set(range(task.position, len(suite)))
-        if result and any(each.name == DIFFERS and each.status == "holds" for each in result.properties):
+        if result and any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties):
             must_differ = False
         if not awaited:
             return

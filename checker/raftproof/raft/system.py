@@ -18,11 +18,11 @@ from raftproof.raft.process import (
     applied_after,
     command,
     is_delivery,
-    relabel_disk,
-    relabel_entry,
-    relabel_log,
-    relabel_message,
-    relabel_node,
+    permute_disk,
+    permute_entry,
+    permute_log,
+    permute_message,
+    permute_node,
 )
 
 
@@ -34,7 +34,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         network=bounds.network,
         lossy=bounds.lossy,
         scenario=Observer(bounds),
-        relabel=relabel_raft if bounds.is_symmetric else None,
+        permute=permute_raft if bounds.is_symmetric else None,
         summarize=summarize,
         audit=False,  # it costs time, and this model has tests of its own
     )
@@ -63,23 +63,23 @@ def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
     return ServerSummary(term, server.log, tuple(promises.values()), reads | before.reads if before else reads)
 
 
-def relabel_raft(value: Any, permutation: Permutation) -> Any:
+def permute_raft(value: Any, permutation: Permutation) -> Any:
     """Rename the servers in a node, a history, a summary, a message or an input."""
     if isinstance(value, Node):
-        return relabel_node(value, permutation)
+        return permute_node(value, permutation)
     if isinstance(value, History):
         return replace(
             value,
             elected=tuple(sorted((term, permutation[leader]) for term, leader in value.elected)),
             committed=tuple(
-                replace(each, entry=relabel_entry(each.entry, permutation)) if each.entry.configuration else each
+                replace(each, entry=permute_entry(each.entry, permutation)) if each.entry.configuration else each
                 for each in value.committed
             ),
         )
     if isinstance(value, ServerSummary):
-        promises = tuple(relabel_disk(promise, permutation) for promise in value.promises)
-        return ServerSummary(value.term, relabel_log(value.log, permutation), promises, value.reads)
-    return relabel_message(value, permutation)
+        promises = tuple(permute_disk(promise, permutation) for promise in value.promises)
+        return ServerSummary(value.term, permute_log(value.log, permutation), promises, value.reads)
+    return permute_message(value, permutation)
 
 
 class Committed(core.Value, frozen=True):
@@ -163,7 +163,7 @@ class Observer(NoticingScenario):
         self.bounds = bounds
         self.initial = History()
         # On a network that is a set, a repeated forward adds nothing; elsewhere it is another message.
-        self._counts_forwards = bounds.network is not Network.LOSSY_DUPLICATING
+        self._counts_forwards = bounds.network is not Network.DUPLICATING
 
     def notice(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> Notice | None:
         after: Node = step.state  # type: ignore[assignment]

@@ -9,8 +9,9 @@ from raftimpl.core.types import Receive
 from raftproof.engine import Counterexample, Event
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample, execute, explained, first_violation
+from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file
-from raftproof.model import Deliver, ModelError
+from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
@@ -80,16 +81,18 @@ def _recorded_input(event: Event) -> ModelInput:
 
 
 def load(path: Path) -> Recorded:
-    """Read a counterexample file. Raises ModelError, naming the file and the error."""
+    """Read a counterexample file. Raises UsageError, naming the file and the error."""
     content = read_file(path).replace(b'"QuorumTimeout"', b'"CheckQuorum"')  # the name in earlier versions
     try:
         read = msgspec.json.decode(content, type=Recorded)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise ModelError(f"{path} is no counterexample of raftproof: {error}") from error
+        raise FormatError(str(path), 0, f"not a counterexample of raftproof: {error}") from error
     if (read.schema, read.kind, read.model) != (SCHEMA, "counterexample", "raft"):
-        raise ModelError(
-            f"{path} holds a {read.kind!r} of {read.model!r} in schema {read.schema!r}, "
-            f"not a counterexample of raft in {SCHEMA!r}"
+        raise FormatError(
+            str(path),
+            0,
+            f"holds a {read.kind!r} of {read.model!r} in schema {read.schema!r}, "
+            f"not a counterexample of raft in {SCHEMA!r}",
         )
     return read
 
@@ -97,11 +100,11 @@ def load(path: Path) -> Recorded:
 def variant_of(read: Recorded, rules: str | None) -> str | None:
     """Return the name of the variant that executes a recorded counterexample.
 
-    Own `rules` must be given again, because a file must not choose the code that runs. Raises ModelError.
+    Own `rules` must be given again, because a file must not choose the code that runs. Raises UsageError.
     """
     mutant, saved_rules = split_name(read.mutant)
     if saved_rules and not rules:
-        raise ModelError(f"this counterexample needs own rules: if you trust that code, give --rules {saved_rules}")
+        raise UsageError(f"this counterexample needs own rules: if you trust that code, give --rules {saved_rules}")
     return variant_name(mutant and mutant_named(mutant).name, rules)
 
 
@@ -129,7 +132,7 @@ def replay(read: Recorded, rules: str | None = None) -> Replayed:
 
 def _event(read: RecordedEvent, bounds: Bounds) -> Event:
     if not 0 <= read.pid < bounds.all_servers:
-        raise ModelError(f"an event names server {read.pid}; there are {bounds.all_servers} servers")
+        raise UsageError(f"an event names server {read.pid}; there are {bounds.all_servers} servers")
     if isinstance(read.input, Receive):
         return Event(read.pid, Deliver(read.input.sender, read.input.message), read.lost)
     return Event(read.pid, read.input, read.lost)

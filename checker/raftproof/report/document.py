@@ -53,7 +53,7 @@ def result_document(
 
 
 def property_document(checked: PropertyResult | SimulatedProperty) -> dict[str, Any]:
-    fields = {"name": checked.name, "kind": checked.kind.value, "status": checked.status, "source": checked.source}
+    fields = {"name": checked.name, "kind": checked.kind.value, "status": checked.verdict, "source": checked.source}
     if isinstance(checked, PropertyResult):
         scope = {"goal_scope": checked.goal_scope} if checked.goal_scope else {}
         return {**fields, "witness_depth": checked.witness_depth, **scope}

@@ -5,13 +5,13 @@ from typing import Any
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
-from raftproof.engine import Verdict
 from raftproof.raft.bounds import counted
 from raftproof.raft.fault_tolerance import FAILED, MORE_TERMS, Cell, Example, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
 from raftproof.report import event_lines
 from raftproof.report.document import counterexample_document
+from raftproof.verdict import Verdict
 from raftspec.quorum import fault_tolerance
 
 LABELS = RaftLabels()

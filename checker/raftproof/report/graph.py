@@ -47,7 +47,7 @@ def under_way(graph: "nx.MultiDiGraph[int]", state: GlobalState, labels: Labels)
     network = Network(graph.graph["network"])
     texts = []
     for item in state.network:
-        if network is Network.LOSSY_DUPLICATING:
+        if network is Network.DUPLICATING:
             (to, sender, message), many = item, 1
             shown = labels.value(message)
         elif network is Network.UNORDERED:

@@ -11,9 +11,9 @@ from typing import Any
 from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
+from raftproof.errors import UsageError
 from raftproof.history.events import ClientCall, cut, process_text
 from raftproof.history.judge import HistoryJudgement, call_line
-from raftproof.model import ModelError
 
 MAX_DRAWN = 150
 """Maximum number of operations in a picture."""
@@ -61,9 +61,9 @@ def picture(judgement: HistoryJudgement) -> str:
 
 
 def require_picture(target: str | Path | None) -> None:
-    """Raise ModelError unless a file name ends with .svg, .html or .htm."""
+    """Raise UsageError unless a file name ends with .svg, .html or .htm."""
     if target is not None and Path(target).suffix.lower() not in SUFFIXES:
-        raise ModelError(f"invalid picture name {target}: it should end with .svg or .html")
+        raise UsageError(f"invalid picture name {target}: it should end with .svg or .html")
 
 
 def scene_of(judgement: HistoryJudgement) -> Scene:

@@ -19,10 +19,10 @@ LIVENESS = "in the end, assuming weak fairness of each process and of the delive
 MAX_UNUSED_LINES = 10
 
 MARKS = {
-    "holds": "✓", "violated": "✗", "missing": "✗", "unknown": "?",
+    "holds": "✓", "violated": "✗", "missing": "✗", "inconclusive": "?",
     "not violated": "-", "met": "✓", "never met": "✗",
 }  # fmt: skip
-"""The marks of properties by status, of explorations and of simulations."""
+"""The marks of properties by verdict, of explorations and of simulations."""
 
 
 def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
@@ -73,7 +73,7 @@ def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
 
 def _status_text(checked: PropertyResult) -> str:
     scope = f" (in {checked.goal_scope})" if checked.goal_scope else ""
-    return scope if checked.status == "holds" else f"{scope}: {checked.status}"
+    return scope if checked.verdict == "holds" else f"{scope}: {checked.verdict}"
 
 
 def _unused_lines(unused: Sequence[Unused]) -> Iterator[str]:
@@ -90,7 +90,7 @@ def _property_lines(
         of_kind = [checked for checked in properties if checked.kind is kind]
         if of_kind:
             yield f"  {title}"
-        yield from (f"    {MARKS[checked.status]} {checked.name}{status_text(checked)}" for checked in of_kind)
+        yield from (f"    {MARKS[checked.verdict]} {checked.name}{status_text(checked)}" for checked in of_kind)
 
 
 def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
@@ -123,7 +123,7 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     yield from _property_lines(
         found.properties,
         {Kind.ALWAYS: "always", Kind.SOMETIMES: "sometimes"},
-        lambda checked: statuses.get(checked.status, f": in {checked.walks:,} of {walks}"),
+        lambda checked: statuses.get(checked.verdict, f": in {checked.walks:,} of {walks}"),
     )
 
 

@@ -9,7 +9,9 @@ from raftimpl.store.errors import RequestError
 from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Range
 from raftimpl.store.store import Store
-from raftproof.conformance import UnreadableError, judge_history, judge_trace
+from raftproof.conformance import judge_trace
+from raftproof.errors import FormatError
+from raftproof.history import judge_history
 from raftproof.torture.requests import result_of, written_keys
 from raftproof.torture.workload import CompletedOperation, HistoryRecorder
 
@@ -19,11 +21,11 @@ T = TypeVar("T")
 
 
 class Finding(NamedTuple):
-    """A failed check. `is_undecided`: the check could neither confirm nor exclude a violation."""
+    """A failed check. `is_inconclusive`: the check could neither confirm nor exclude a violation."""
 
     judge: str
     what: str
-    is_undecided: bool = False
+    is_inconclusive: bool = False
 
 
 HISTORY, TRACE, FAULTS = "history.jsonl", "trace.jsonl", "faults.txt"
@@ -46,14 +48,14 @@ def judge_files(folder: Path) -> Iterator[Finding]:
     """Judge the trace of the servers, then the history of the clients, in a folder."""
     try:
         trace = judge_trace(folder / TRACE)
-    except UnreadableError as error:
+    except FormatError as error:
         yield Finding("trace", f"contradictory trace: {error}")
     else:
         if not trace.is_accepted:
-            yield Finding("trace", str(trace), trace.answer == "undecided")
+            yield Finding("trace", str(trace), trace.verdict == "inconclusive")
     history = judge_history(folder / HISTORY, format="json", model="etcd")
     if not history.is_accepted:
-        yield Finding("history", str(history), history.answer == "undecided")
+        yield Finding("history", str(history), history.verdict == "inconclusive")
 
 
 def store_findings(machines: Sequence[Machine], history: HistoryRecorder) -> Iterator[Finding]:

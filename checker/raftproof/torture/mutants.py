@@ -18,7 +18,7 @@ from raftimpl.server.transport.tcp import TcpTransport
 from raftimpl.store.contents import Steps
 from raftimpl.store.machine import Machine, decode_batch, encode_batch, from_snapshot
 from raftimpl.store.requests import LeaseExpire, Member
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.rules import split_name, variant_named
 
@@ -254,9 +254,9 @@ MUTANTS = {name: Mutant(name, broken) for name, broken in DRIVER_MUTANTS.items()
 
 
 def mutant_named(name: str) -> Mutant:
-    """Return the mutant or the own rules with that name. Raises ModelError for an unknown name."""
+    """Return the mutant or the own rules with that name. Raises UsageError for an unknown name."""
     if split_name(name)[1]:
         return Mutant(name, variant_named(name))
     if name not in MUTANTS:
-        raise ModelError(f"there is no mutant {name!r}; expected one of {', '.join(MUTANTS)}")
+        raise UsageError(f"there is no mutant {name!r}; expected one of {', '.join(MUTANTS)}")
     return MUTANTS[name]

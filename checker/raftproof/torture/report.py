@@ -6,7 +6,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raftproof.torture.checks import HISTORY, TRACE
-from raftproof.torture.runs import TortureRun, Verdict
+from raftproof.torture.runs import TortureRun
+from raftproof.verdict import Verdict
 
 JUDGES = (
     "the clients' history: linearizable, revisions included (raftproof judge history, model etcd)",
@@ -82,7 +83,7 @@ def document_of(runs: Sequence[TortureRun], what: str, seconds: float) -> dict[s
                 "repeat": shlex.join(run.repeat),
                 "folder": str(run.folder) if run.findings else None,
                 "findings": [
-                    {"judge": finding.judge, "what": finding.what, "open": finding.is_undecided}
+                    {"judge": finding.judge, "what": finding.what, "open": finding.is_inconclusive}
                     for finding in run.findings
                 ],
             }

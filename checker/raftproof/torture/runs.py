@@ -13,7 +13,6 @@ from functools import partial
 from itertools import chain, islice
 from pathlib import Path
 from random import Random
-from typing import Literal
 
 from raftimpl.server.process import Build
 from raftproof.raft.rules import variant_options
@@ -30,6 +29,7 @@ from raftproof.torture.simulated.operators import SPARES
 from raftproof.torture.simulated.server import logging_to
 from raftproof.torture.trace_merge import count_events, merge_traces
 from raftproof.torture.workload import Client, HistoryRecorder
+from raftproof.verdict import Verdict
 
 CLIENTS = 4
 
@@ -42,8 +42,6 @@ VIRTUAL_SECONDS = 15.0
 """Duration of the requests and faults in a simulated run."""
 
 REAL_SECONDS_PER_FAULT = 2.0
-
-Verdict = Literal["not violated", "violated", "inconclusive"]
 
 
 @dataclass(frozen=True)
@@ -103,7 +101,7 @@ class TortureRun:
 
     @property
     def verdict(self) -> Verdict:
-        if any(not finding.is_undecided for finding in self.findings):
+        if any(not finding.is_inconclusive for finding in self.findings):
             return "violated"
         return "inconclusive" if self.findings else "not violated"
 

@@ -1,8 +1,8 @@
 // An adapter for `raftproof judge lockstep`. Change the places marked LIBRARY.
 //
 //     cc -o adapter adapter.c
-//     raftproof judge lockstep --peer ./adapter --check-adapter
-//     raftproof judge lockstep --peer ./adapter
+//     raftproof judge lockstep --adapter ./adapter --check-adapter
+//     raftproof judge lockstep --adapter ./adapter
 //
 // If the library fails, print the reason to stderr and abort: raftproof reports both.
 

@@ -1,8 +1,8 @@
 // An adapter for `raftproof judge lockstep`. Change the places marked LIBRARY.
 //
 //	go build
-//	raftproof judge lockstep --peer ./adapter --check-adapter
-//	raftproof judge lockstep --peer ./adapter
+//	raftproof judge lockstep --adapter ./adapter --check-adapter
+//	raftproof judge lockstep --adapter ./adapter
 package main
 
 import (

@@ -1,8 +1,8 @@
 // An adapter for `raftproof judge lockstep`. Change the places marked LIBRARY.
 //
 //     mvn -q
-//     raftproof judge lockstep --peer "java -cp target/classes:target/dependency/* Adapter" --check-adapter
-//     raftproof judge lockstep --peer "java -cp target/classes:target/dependency/* Adapter"
+//     raftproof judge lockstep --adapter "java -cp target/classes:target/dependency/* Adapter" --check-adapter
+//     raftproof judge lockstep --adapter "java -cp target/classes:target/dependency/* Adapter"
 
 import com.google.gson.Gson;
 import com.google.gson.GsonBuilder;

@@ -200,8 +200,8 @@ def saved(tmp_path: Path, changes: dict[str, Any]) -> str:
         ({"bounds": {**Bounds().to_dict(), "candidates": {"1": 1.5}}}, "got `float` - at `$.candidates[...]`"),
         ({"property": "World Peace", "error": "x"}, "there is no property 'World Peace'"),
         ({"events": [{"pid": 9, "input": {"type": "ElectionTimeout"}}]}, "an event names server 9"),
-        ({"events": [{"pid": 0, "input": {"type": "Explosion"}}]}, "no counterexample of raftproof"),
-        ({"events": 7}, "no counterexample of raftproof"),
+        ({"events": [{"pid": 0, "input": {"type": "Explosion"}}]}, "not a counterexample of raftproof"),
+        ({"events": 7}, "not a counterexample of raftproof"),
     ],
 )
 def test_a_counterexample_file_that_is_none(
@@ -223,7 +223,7 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--mutant", "nonsense"], "there is no mutant 'nonsense'; there are: vote-for-whoever-asks-first"),
         (["check", "--property", "Nonsense"], "there is no property 'Nonsense'"),
         (["check", "--mode", "quick"], "--mode must be one of covering, exact, merging, reference, not 'quick'"),
-        (["check", "--mode", "covering", "--network", "ordered"], "covering mode needs a network"),
+        (["check", "--mode", "covering", "--network", "fifo"], "covering mode needs a network"),
         (["check", "--network", "tcp"], "--network"),
         (["check", "--max-memory", "lots"], "expected a size such as 500M or 2G"),
         (["check", "--max-memory", "9" * 400 + "G"], "expected a size such as 500M or 2G"),
@@ -272,7 +272,7 @@ def test_a_counterexample_file_that_is_none(
         (["nonsense"], "nonsense"),
         (["mutants", "nonsense"], "there is no mutant 'nonsense'"),
         (["replay"], "FILE"),
-        (["replay", "/dev/null"], "/dev/null is no counterexample"),
+        (["replay", "/dev/null"], "/dev/null: not a counterexample"),
         (["replay", "/nowhere/file.json"], "cannot read /nowhere/file.json"),
         (["replay", "/"], "cannot read /"),
     ],
@@ -318,7 +318,7 @@ def test_the_state_graph_goes_on_where_a_violation_ends_the_exploration(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "states.graphml"
-    broken = [*BROKEN, "--servers", "2", "--network", "ordered", "--property", "Election Safety"]
+    broken = [*BROKEN, "--servers", "2", "--network", "fifo", "--property", "Election Safety"]
     code, out, _ = run([*broken, "--graph", str(file)], capsys)
     assert code == 1
     explored = int(re.search(r"explored  (\d+) states", out)[1])  # type: ignore[index]

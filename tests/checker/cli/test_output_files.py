@@ -8,14 +8,14 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.cli.output import require_writable
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 
 BAD_REQUESTS = [
     ["judge", "trace", "missing", "--json"],
     ["judge", "history", "missing", "--format", "edn", "--json"],
     ["judge", "history", "missing", "--format", "edn", "--picture"],
-    ["judge", "lockstep", "--peer", "no-such-program", "--json"],
-    ["judge", "lockstep", "--peer", "no-such-program", "--save"],
+    ["judge", "lockstep", "--adapter", "no-such-program", "--json"],
+    ["judge", "lockstep", "--adapter", "no-such-program", "--save"],
     ["check", "--mutant", "nonsense", "--json"],
     ["simulate", "--mutant", "nonsense", "--trace"],
     ["vectors", "--servers", "99", "--output"],
@@ -34,7 +34,7 @@ def test_a_bad_request_leaves_output_files_alone(request_: list[str], tmp_path: 
 
 def test_a_file_that_cannot_be_written_is_refused_at_once(tmp_path: Path) -> None:
     for target in (tmp_path, Path("/dev/null/x"), Path("/proc/none/x"), tmp_path / ("x" * 300)):
-        with pytest.raises(ModelError, match="cannot write"):
+        with pytest.raises(UsageError, match="cannot write"):
             require_writable(str(target))
 
 

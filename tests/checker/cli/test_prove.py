@@ -160,7 +160,7 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
     outcomes = (
         Outcome("First", "One.", "source", "proved", 0.1),
         Outcome("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
-        Outcome("Third", "Three.", "source", "unknown", 0.1),
+        Outcome("Third", "Three.", "source", "inconclusive", 0.1),
     )
     monkeypatch.setattr("raftproof.cli.prove.prove_quorums", lambda: outcomes)
     code, out, _ = run(["quorum"], capsys)

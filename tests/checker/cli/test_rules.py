@@ -38,7 +38,7 @@ def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None
     [
         f"check {SMALL}",
         "simulate --seed 1 --walks 1 --steps 100",
-        "failures --max-servers 2",
+        "fault-tolerance --max-servers 2",
         "judge lockstep --seed 1 --steps 400",
         pytest.param("mutants vote-only-once", marks=pytest.mark.thorough),
         pytest.param("torture --simulated --seed 1 --runs 1 --keep kept", marks=pytest.mark.thorough),

@@ -20,7 +20,7 @@ SCHEMAS: dict[str, tuple[str, tuple[type, ...]]] = {
         (TraceHeader, TraceStep),
     ),
     "conformance/vectors/vectors.schema.json": ("A line of conformance vectors", (VectorsHeader, Vector)),
-    "history/history.schema.json": (
+    "history/formats/history.schema.json": (
         "A line of a history, as raftproof judge history --format json reads it",
         (JsonHeader, JsonEvent),
     ),

@@ -1,4 +1,4 @@
-"""`explore` on any system: verdicts, limits, and errors for invalid systems."""
+"""`check` on any system: verdicts, limits, and errors for invalid systems."""
 
 from typing import Any
 
@@ -7,7 +7,6 @@ import pytest
 from raftproof import (
     FORBID,
     Deliver,
-    ModelError,
     Network,
     Send,
     Step,
@@ -16,13 +15,13 @@ from raftproof import (
     always,
     always_step,
     assert_holds,
-    explore,
+    check,
     recoverable,
     simulate,
     sometimes,
 )
-from raftproof.budget import peak_memory
-from raftproof.engine import Progress
+from raftproof.budget import Progress, peak_memory
+from raftproof.errors import ModelError, UsageError
 from raftproof.report import PlainLabels, counterexample_text
 from raftproof.report.document import counterexample_document
 
@@ -57,14 +56,14 @@ def counters(limit: int = 3, processes: int = 2, fails_at: int | None = None) ->
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_step_that_changes_nothing_is_no_transition(mode: Any) -> None:
-    result = explore(counters(limit=3), [], mode=mode)
+    result = check(counters(limit=3), [], mode=mode)
     assert (result.verdict, result.states, result.transitions, result.depth) == ("holds", 16, 24, 6)
     assert (result.local_states, result.local_tuples) == (4, 16)
 
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_shortest_violation_is_found(mode: Any) -> None:
-    result = explore(counters(limit=9), [always("Below 3", lambda n: n < 3)], mode=mode)
+    result = check(counters(limit=9), [always("Below 3", lambda n: n < 3)], mode=mode)
     assert result.verdict == "violated"
     assert not result.complete
     assert result.counterexample is not None
@@ -74,7 +73,7 @@ def test_a_shortest_violation_is_found(mode: Any) -> None:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_the_initial_state_can_be_the_violation(mode: Any) -> None:
-    result = explore(counters(), [always("Not 0", lambda n: n != 0)], mode=mode)
+    result = check(counters(), [always("Not 0", lambda n: n != 0)], mode=mode)
     assert result.counterexample is not None
     assert (result.counterexample.length, len(result.counterexample.states)) == (0, 1)
 
@@ -82,7 +81,7 @@ def test_the_initial_state_can_be_the_violation(mode: Any) -> None:
 @pytest.mark.parametrize("mode", [*MODES, "exact"])
 @pytest.mark.parametrize("fails_at", [0, 1, 2])
 def test_the_depth_of_a_violation_is_its_length(mode: Any, fails_at: int) -> None:
-    result = explore(counters(processes=1, fails_at=fails_at), [], mode=mode, max_depth=fails_at + 1)
+    result = check(counters(processes=1, fails_at=fails_at), [], mode=mode, max_depth=fails_at + 1)
     assert result.counterexample is not None
     assert (result.depth, result.limit) == (result.counterexample.length, None)
     assert result.depth == fails_at + 1
@@ -90,7 +89,7 @@ def test_the_depth_of_a_violation_is_its_length(mode: Any, fails_at: int) -> Non
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_step_property_sees_steps_that_change_nothing(mode: Any) -> None:
-    result = explore(counters(), [always_step("Never rests at 2", lambda n, i, _: (n, i) != (2, "rest"))], mode=mode)
+    result = check(counters(), [always_step("Never rests at 2", lambda n, i, _: (n, i) != (2, "rest"))], mode=mode)
     assert result.counterexample is not None
     assert result.counterexample.length == 3
     assert result.counterexample.events[-1].input == "rest"
@@ -103,7 +102,7 @@ def test_a_step_property_may_explain_why_a_step_breaks_it(mode: Any) -> None:
         lambda before, input, step: step.state < 2,
         explain=lambda before, input, step: f"{before} and then {input} is {step.state}",
     )
-    found = explore(counters(), [always("Nothing", lambda state: True), claim], mode=mode).counterexample
+    found = check(counters(), [always("Nothing", lambda state: True), claim], mode=mode).counterexample
     assert found is not None
     assert found.explanation == "1 and then count is 2"
     assert counterexample_text(found, PlainLabels()).endswith("\nStep 2: 1 and then count is 2")
@@ -115,15 +114,15 @@ def test_a_step_property_may_explain_why_a_step_breaks_it(mode: Any) -> None:
 
 def test_a_property_of_states_may_explain_itself() -> None:
     claim = always("Close", lambda a, b: a - b < 20, "pair", view=lambda n: 10 * n, explain=lambda a, b: f"{a} and {b}")
-    assert explore(counters(), [claim]).counterexample.explanation == "20 and 0"
-    found = explore(counters(), [always("Below two", lambda state: state < 2)]).counterexample
+    assert check(counters(), [claim]).counterexample.explanation == "20 and 0"
+    found = check(counters(), [always("Below two", lambda state: state < 2)]).counterexample
     assert found is not None
     assert found.explanation is None
 
 
 @pytest.mark.parametrize("mode", MODES)
 def test_an_exception_in_a_step_is_a_violation_with_its_path(mode: Any) -> None:
-    result = explore(counters(fails_at=2), [always("Fine", lambda n: True)], mode=mode)
+    result = check(counters(fails_at=2), [always("Fine", lambda n: True)], mode=mode)
     assert result.verdict == "violated"
     assert result.counterexample is not None
     assert result.counterexample.violated == "No Exception"
@@ -144,9 +143,9 @@ def test_an_exception_in_a_step_is_a_violation_with_its_path(mode: Any) -> None:
 )
 def test_a_limit_makes_the_verdict_inconclusive(mode: Any, limits: dict[str, Any], named: str) -> None:
     properties = [always("Small", lambda n: n < 99), sometimes("Reaches 3", lambda n: n == 3)]
-    result = explore(counters(), properties, mode=mode, **limits)
+    result = check(counters(), properties, mode=mode, **limits)
     assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, named)
-    assert {checked.status for checked in result.properties} == {"unknown"}
+    assert {checked.verdict for checked in result.properties} == {"inconclusive"}
     assert result.states <= 6
     with pytest.raises(VerificationError, match="INCONCLUSIVE"):
         assert_holds(result)
@@ -155,14 +154,14 @@ def test_a_limit_makes_the_verdict_inconclusive(mode: Any, limits: dict[str, Any
 @pytest.mark.parametrize("mode", MODES)
 def test_limits_that_are_not_reached_change_nothing(mode: Any) -> None:
     limits = {"max_states": 16, "max_depth": 7, "max_seconds": 600.0, "max_memory": 10 * peak_memory()}
-    result = explore(counters(), [always("Small", lambda n: n < 99)], mode=mode, **limits)  # type: ignore[arg-type]
+    result = check(counters(), [always("Small", lambda n: n < 99)], mode=mode, **limits)  # type: ignore[arg-type]
     assert (result.verdict, result.limit) == ("holds", None)
     assert_holds(result)
 
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_missing_witness_makes_the_verdict_vacuous(mode: Any) -> None:
-    result = explore(counters(), [sometimes("Reaches 4", lambda n: n == 4)], mode=mode)
+    result = check(counters(), [sometimes("Reaches 4", lambda n: n == 4)], mode=mode)
     assert (result.verdict, result.complete) == ("vacuous", True)
     with pytest.raises(VerificationError, match="Reaches 4: missing"):
         assert_holds(result)
@@ -173,15 +172,15 @@ def test_ctrl_c_gives_the_partial_figures(mode: Any) -> None:
     def interrupt(_: Progress) -> None:
         raise KeyboardInterrupt
 
-    result = explore(counters(limit=400), [], mode=mode, progress=interrupt)
+    result = check(counters(limit=400), [], mode=mode, progress=interrupt)
     assert (result.verdict, result.limit) == ("inconclusive", "interrupted")
     assert result.states > 1
 
 
 def test_recoverable_over_processes() -> None:
     properties = [recoverable("Someone can reach 3", lambda n: n == 3)]
-    assert explore(counters(limit=3), properties, mode="reference").verdict == "holds"
-    result = explore(counters(limit=2), properties, mode="reference")
+    assert check(counters(limit=3), properties, mode="reference").verdict == "holds"
+    result = check(counters(limit=2), properties, mode="reference")
     assert result.verdict == "violated"
     assert result.counterexample is not None
     assert result.counterexample.length == 0  # the initial state itself violates the property
@@ -203,7 +202,7 @@ def test_a_scenario_limits_and_remembers() -> None:
     within = always("Process 0 stays within its budget", lambda states, ghost: states[0] <= 2, over="cluster")
     # The initial state, and each of 3 * 10 counts with either process as the last one that moved or rested.
     for mode in MODES:
-        result = explore(system, [seen, within], mode=mode)  # type: ignore[arg-type]
+        result = check(system, [seen, within], mode=mode)  # type: ignore[arg-type]
         assert (result.verdict, result.local_tuples) == ("holds", 61)
 
 
@@ -216,13 +215,13 @@ def test_a_scenario_limits_and_remembers() -> None:
         ({"workers": 0}, "workers at least 1"),
         ({"properties": [always("A", bool), always("A", bool)]}, "two properties have the same name"),
         ({"properties": [recoverable("R", bool)]}, "recoverable.*exact"),
-        ({"system": System([Counter(1)], Network.ORDERED)}, "covering mode needs.*ordered"),
+        ({"system": System([Counter(1)], Network.FIFO)}, "covering mode needs.*fifo"),
         ({"system": System([Counter(1)], Network.UNORDERED)}, "covering mode needs.*unordered"),
     ],
 )
 def test_what_cannot_be_answered_is_refused(arguments: dict[str, Any], message: str) -> None:
-    with pytest.raises(ModelError, match=message):
-        explore(**{"system": counters(), "properties": [], "mode": "covering", **arguments})
+    with pytest.raises(UsageError, match=message):
+        check(**{"system": counters(), "properties": [], "mode": "covering", **arguments})
 
 
 def test_a_system_that_makes_no_sense_is_refused() -> None:
@@ -244,7 +243,7 @@ class Shouter(Counter):
 @pytest.mark.parametrize("mode", MODES)
 def test_a_message_to_nobody_is_refused(mode: Any) -> None:
     with pytest.raises(ModelError, match="sends to 7: there is no such process"):
-        explore(System([Shouter(1)] * 2), [], mode=mode)
+        check(System([Shouter(1)] * 2), [], mode=mode)
 
 
 class Favourite(Counter):
@@ -262,10 +261,10 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 
 
 def test_a_symmetry_that_is_none_is_refused() -> None:
-    system = System([Favourite(1)] * 3, relabel=rename)
+    system = System([Favourite(1)] * 3, permute=rename)
     with pytest.raises(ModelError, match=r"other than its renamings.*symmetry=False"):
-        explore(system, [])
-    assert explore(system, [], symmetry=False).verdict == "holds"
+        check(system, [])
+    assert check(system, [], symmetry=False).verdict == "holds"
 
 
 class Picky(Recorder):
@@ -281,16 +280,16 @@ class Named(Counter):
 
 
 def test_a_scenario_that_is_not_symmetric_is_refused() -> None:
-    system = System([Named(1)] * 3, scenario=Picky(), relabel=rename)
+    system = System([Named(1)] * 3, scenario=Picky(), permute=rename)
     with pytest.raises(ModelError, match="symmetry=False"):
-        explore(system, [])
+        check(system, [])
 
 
 def test_under_symmetry_a_predicate_may_still_tell_processes_apart() -> None:
-    system = System([Named(1)] * 3, relabel=rename)
+    system = System([Named(1)] * 3, permute=rename)
     claim = always("Process 2 rests", lambda states, _: states[2][1] == 0, over="cluster")
     for symmetry in (True, False):
-        result = explore(system, [claim], symmetry=symmetry)
+        result = check(system, [claim], symmetry=symmetry)
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 1

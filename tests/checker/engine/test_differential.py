@@ -6,7 +6,7 @@ from unittest.mock import patch
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Network, Property, System, explore
+from raftproof import Network, Property, System, check
 from raftproof.budget import Limits
 from raftproof.engine import GlobalState
 from raftproof.engine.covering.search import CoveringSearch
@@ -30,9 +30,9 @@ guesses = st.sampled_from([1, 3, 10, 256])
 def test_covering_agrees_with_reference(
     system: System, properties: list[Property], symmetry: bool, first_guess: int
 ) -> None:
-    reference = explore(system, properties, mode="reference", max_states=LIMIT)
+    reference = check(system, properties, mode="reference", max_states=LIMIT)
     with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
-        covering = explore(system, properties, mode="covering", symmetry=symmetry)
+        covering = check(system, properties, mode="covering", symmetry=symmetry)
     if reference.verdict == "inconclusive":
         return
     assert covering.verdict == reference.verdict
@@ -42,7 +42,7 @@ def test_covering_agrees_with_reference(
         assert covering.states <= reference.states
         if not covering.symmetry:
             assert covering.local_states == reference.local_states
-        assert [p.status for p in covering.properties] == [p.status for p in reference.properties]
+        assert [p.verdict for p in covering.properties] == [p.verdict for p in reference.properties]
 
 
 @settings(max_examples=cases(400, part=20))
@@ -69,7 +69,7 @@ def test_every_counterexample_can_be_executed(
     system: System, properties: list[Property], mode: str, first_guess: int
 ) -> None:
     with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
-        result = explore(system, properties, mode=mode, max_states=LIMIT)  # type: ignore[arg-type]
+        result = check(system, properties, mode=mode, max_states=LIMIT)  # type: ignore[arg-type]
     found = result.counterexample
     if found is None:
         return
@@ -83,7 +83,7 @@ def test_every_counterexample_can_be_executed(
         for position in range(found.length):
             shorter = execute(semantics, [*found.events[:position], *found.events[position + 1 :]])
             assert shorter is None or first_violation(semantics, claims, shorter) is None
-        shortest = explore(system, claims, mode="reference", max_states=LIMIT).counterexample
+        shortest = check(system, claims, mode="reference", max_states=LIMIT).counterexample
         assert shortest is None or found.length >= shortest.length
 
 
@@ -105,5 +105,5 @@ def test_the_reference_explorer_is_a_breadth_first_search(system: System, proper
         level = list(reached)
         depth += bool(reached)
     if len(seen) <= limit:
-        result = explore(system, [], mode="reference")
+        result = check(system, [], mode="reference")
         assert (result.states, result.transitions, result.depth) == (len(seen), transitions, depth)

@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 
 from raftproof import (
     Deliver,
-    ModelError,
     Network,
     Send,
     Step,
@@ -22,16 +21,17 @@ from raftproof import (
     VerificationError,
     always,
     assert_holds,
+    check,
     describe,
-    explore,
     recoverable,
     simulate,
 )
-from raftproof.budget import SEARCH_CLOCK, Limits, Watch
+from raftproof.budget import SEARCH_CLOCK, Budget, Limits
 from raftproof.engine import MODES, Mode
 from raftproof.engine.covering import search
 from raftproof.engine.jit.kernel import IS_INTERPRETED
 from raftproof.engine.jit.tiering import ANNOUNCEMENT, Compilation, interpreting
+from raftproof.errors import ModelError
 from raftproof.report import PlainLabels
 from tests.conftest import ROOT, cases
 from tests.support.models import tables
@@ -63,13 +63,13 @@ def alone(process: Mine, **options: Any) -> System:
 )
 def test_errors_name_the_model(process: Mine, message: str, mode: Mode) -> None:
     with pytest.raises(ModelError) as raised:
-        explore(alone(process), [always("Small", lambda state: state < 5)], mode=mode)
+        check(alone(process), [always("Small", lambda state: state < 5)], mode=mode)
     assert message in str(raised.value)
 
 
 @pytest.mark.parametrize("mode", ["exact", "reference"])
 def test_a_misspelt_goal(mode: Mode) -> None:
-    result = explore(alone(Mine()), [recoverable("Done", lambda state: state == "dnoe")], mode=mode)
+    result = check(alone(Mine()), [recoverable("Done", lambda state: state == "dnoe")], mode=mode)
     assert describe(result).endswith("At the start: the goal is true in no reachable state: is it misspelt?")
 
 
@@ -82,7 +82,7 @@ class CountSteps:
 
 def test_a_counterexample_shows_messages_and_on_request_the_ghost() -> None:
     system = alone(Mine(lambda *_: Step(1, [Send(0, "hi")])), scenario=CountSteps())
-    result = explore(system, [always("Zero", lambda state: state == 0)])
+    result = check(system, [always("Zero", lambda state: state == 0)])
     with pytest.raises(VerificationError, match=r"1. p0 go \| state: 0 → 1\n +sends 'hi' to p0$"):
         assert_holds(result)
     assert describe(result, ghost=True).endswith("ghost: 0 → 1")
@@ -95,18 +95,18 @@ def test_only_the_changed_items_of_a_mapping_are_shown() -> None:
 
 @pytest.mark.parametrize("mode", ["covering", "exact", "reference"])
 def test_stuck_states_are_counted(mode: Mode) -> None:
-    result = explore(alone(Mine(lambda state, input: Step(state or input), inputs=(1, 2, 3))), [], mode=mode)
+    result = check(alone(Mine(lambda state, input: Step(state or input), inputs=(1, 2, 3))), [], mode=mode)
     assert "no process can do anything in 3 states" in describe(result)
 
 
 @pytest.mark.parametrize("mode", ["exact", "reference"])
-@pytest.mark.parametrize("network", [Network.UNORDERED, Network.ORDERED])
+@pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 @pytest.mark.parametrize("inputs", [["a"], ["a", "b", "c"]])
 def test_endless_resends_end_the_search(inputs: list[str], network: Network, mode: Mode) -> None:
     process = Mine(
         lambda state, input: None if isinstance(input, Deliver) else Step(1 - state, [Send(0, input)]), 0, inputs
     )
-    result = explore(alone(process, network=network), [], mode=mode)
+    result = check(alone(process, network=network), [], mode=mode)
     assert result.verdict == "inconclusive"
     assert "2 combinations of process states, messages still growing: bound your resends" in describe(result)
 
@@ -116,15 +116,15 @@ def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> N
     def split(state: int, input: Deliver) -> Step:
         return Step(0, [Send(0, input.message - 1)] * 2 * (input.message > 0))
 
-    system = alone(Mine(split, Step(0, [Send(0, 7)]), ()), network=Network.ORDERED, lossy=False)
-    assert explore(system, [], mode=mode).verdict == "holds"
+    system = alone(Mine(split, Step(0, [Send(0, 7)]), ()), network=Network.FIFO, lossy=False)
+    assert check(system, [], mode=mode).verdict == "holds"
 
 
 @pytest.mark.parametrize("limit", [{}, {"max_states": 150}])
 def test_endless_replies_end_a_covering_search(limit: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "MAX_ATTEMPTS", 200)
     process = Mine(lambda state, input: Step(0, [Send(0, input.message + 1)]), Step(0, [Send(0, 0)]), ())
-    assert ("max_states" if limit else "bound your resends") in explore(alone(process), [], **limit).limit
+    assert ("max_states" if limit else "bound your resends") in check(alone(process), [], **limit).limit
 
 
 @pytest.mark.thorough
@@ -134,19 +134,19 @@ def test_a_queue_that_grows_without_a_loop() -> None:
         Step(0, [Send(0, "a")]),
         (),
     )
-    assert "bound your resends" in explore(alone(echo, network=Network.ORDERED, lossy=False), []).warning
+    assert "bound your resends" in check(alone(echo, network=Network.FIFO, lossy=False), []).warning
 
 
 @pytest.mark.parametrize("mode", ["covering", "exact", "merging"])
 @pytest.mark.parametrize("bad", [(1, 1, 0, 0, 1, 0, 0), (0, 0, 1, 1, 0, 0, 1)])
 def test_a_property_may_name_some_of_many_symmetric_processes(bad: tuple[int, ...], mode: Mode) -> None:
-    system = replace(alone(Mine()), processes=[Mine()] * 4 + [Mine()] * 3, relabel=lambda value, names: value)
-    assert explore(system, [always("p", lambda states, _: states != bad, "cluster")], mode=mode).verdict == "violated"
+    system = replace(alone(Mine()), processes=[Mine()] * 4 + [Mine()] * 3, permute=lambda value, names: value)
+    assert check(system, [always("p", lambda states, _: states != bad, "cluster")], mode=mode).verdict == "violated"
 
 
 def test_messages_of_the_start_arrive_in_every_engine() -> None:
     system, claims = alone(Mine(initial=Step(0, [Send(0, "hi")]), inputs=())), [always("Zero", (0).__eq__)]
-    results = [simulate(system, claims, seed=1), *(explore(system, claims, mode=mode) for mode in MODES)]
+    results = [simulate(system, claims, seed=1), *(check(system, claims, mode=mode) for mode in MODES)]
     assert {result.counterexample.length for result in results} == {1}
 
 
@@ -155,7 +155,7 @@ def test_messages_of_the_start_arrive_in_every_engine() -> None:
 def test_the_switch_to_machine_code_changes_no_result(system: System, properties: Any, exact: bool, calls: int) -> None:
     def run() -> Any:
         with patch("raftproof.engine.covering.search.FIRST_GUESS_AT", 3):
-            result = explore(system, properties, mode="exact" if exact else None, max_states=100)
+            result = check(system, properties, mode="exact" if exact else None, max_states=100)
         return replace(result, seconds=0, peak_memory=0)
 
     compiled, left = run(), iter([True] * calls)
@@ -167,16 +167,16 @@ def test_the_switch_to_machine_code_changes_no_result(system: System, properties
 
 def test_compiling_does_not_count_for_max_seconds() -> None:
     with patch("time.monotonic", return_value=1.0) as clock, patch.object(SEARCH_CLOCK, "_stopped_s", 0.0):
-        watch = Watch(Limits(max_seconds=10), None)
-        watch.pause()
+        budget = Budget(Limits(max_seconds=10), None)
+        budget.pause()
         clock.return_value += 100
-        assert watch.limit_reached(0, 0, 0, 0) is None
-        watch.resume()
+        assert budget.limit_reached(0, 0, 0, 0) is None
+        budget.resume()
         with SEARCH_CLOCK.stopped(), SEARCH_CLOCK.stopped():
             clock.return_value += 100
-        assert watch.limit_reached(0, 0, 0, 0) is None
+        assert budget.limit_reached(0, 0, 0, 0) is None
         clock.return_value += 10
-        assert watch.limit_reached(0, 0, 0, 0) == "max_seconds=10"
+        assert budget.limit_reached(0, 0, 0, 0) == "max_seconds=10"
 
 
 def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
@@ -188,11 +188,11 @@ def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
 
 @pytest.mark.parametrize("mode", ["covering", "exact"])
 def test_a_small_model_needs_no_compiler(mode: Mode, tmp_path: Path) -> None:
-    assert on_a_new_machine(f"explore(two_phase_commit(2), [], mode={mode!r})", tmp_path) == ("holds False\n", "")
+    assert on_a_new_machine(f"check(two_phase_commit(2), [], mode={mode!r})", tmp_path) == ("holds False\n", "")
 
 
 @pytest.mark.thorough
 def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
-    call = "explore(two_phase_commit(8), [], mode='exact', symmetry=False)"
+    call = "check(two_phase_commit(8), [], mode='exact', symmetry=False)"
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", "")

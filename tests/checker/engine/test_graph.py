@@ -20,7 +20,6 @@ from hypothesis import strategies as st
 from raftimpl.core.types import DurableState, ServerState
 from raftproof import (
     Deliver,
-    ModelError,
     Network,
     Property,
     Send,
@@ -29,13 +28,14 @@ from raftproof import (
     TooManyStatesError,
     always,
     always_step,
-    explore,
+    check,
     sometimes,
     state_graph,
 )
 from raftproof.engine import GlobalState
 from raftproof.engine.monitor import ARGUMENTS
 from raftproof.engine.semantics import Semantics
+from raftproof.errors import ModelError, UsageError
 from raftproof.model import Kind
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.labels import RaftLabels
@@ -63,7 +63,7 @@ def graph_within_limit(system: System, properties: list[Property], symmetry: boo
 def test_as_many_nodes_and_edges_as_the_explorer_counts(
     system: System, properties: list[Property], symmetry: bool
 ) -> None:
-    result = explore(system, [], mode="exact", symmetry=symmetry, max_states=LIMIT)
+    result = check(system, [], mode="exact", symmetry=symmetry, max_states=LIMIT)
     graph = graph_within_limit(system, properties, symmetry)
     assert (graph is None) == (result.limit is not None)
     if graph is None:
@@ -108,14 +108,14 @@ def test_without_symmetry_it_is_the_obvious_graph(system: System) -> None:
 def renamings(system: System, state: GlobalState) -> Iterator[GlobalState]:
     """Yield a state of a table system under all names, the own ones first."""
     for names in permutations(range(len(state.processes))):
-        processes = {names[local.pid]: tables.relabel(local, names) for local in state.processes}  # type: ignore[attr-defined]
-        if system.network is Network.LOSSY_DUPLICATING:
+        processes = {names[local.pid]: tables.permute(local, names) for local in state.processes}  # type: ignore[attr-defined]
+        if system.network is Network.DUPLICATING:
             network = frozenset((names[to], names[sender], message) for to, sender, message in state.network)
         elif system.network is Network.UNORDERED:
             network = frozenset(((names[to], names[sender], message), n) for (to, sender, message), n in state.network)
         else:
             network = frozenset(((names[to], names[sender]), messages) for (to, sender), messages in state.network)
-        ghost = tables.relabel(state.ghost, names)
+        ghost = tables.permute(state.ghost, names)
         yield GlobalState(tuple(processes[pid] for pid in sorted(processes)), network, ghost)
 
 
@@ -159,7 +159,7 @@ def test_a_state_is_marked_for_its_renamings_too(symmetry: bool, violating: list
     """With symmetry only the first process is seen to move first, and the claim is about the last."""
     process = tables.TableProcess({(0, "i0"): tables.Row(1, ())}, 2)
     claim = always("the last never moves", lambda states, ghost: states[-1].at == 0, over="cluster")
-    graph = state_graph(System([process] * 2, relabel=tables.relabel), [claim], symmetry=symmetry)
+    graph = state_graph(System([process] * 2, permute=tables.permute), [claim], symmetry=symmetry)
     assert [node for node, names in graph.nodes(data="violates") if names] == violating
 
 
@@ -186,7 +186,7 @@ class Counting:
 
 def test_a_step_that_raises_is_no_edge_and_marks_its_state() -> None:
     graph = state_graph(System([Counting()]))
-    assert explore(System([Counting()]), [], mode="exact").verdict == "violated"
+    assert check(System([Counting()]), [], mode="exact").verdict == "violated"
     texts = {state.processes[0]: violates for _, (state, violates) in zip(
         graph, ((known["state"], known["violates"]) for _, known in graph.nodes(data=True)), strict=True
     )}  # fmt: skip
@@ -197,12 +197,12 @@ def test_a_step_that_raises_is_no_edge_and_marks_its_state() -> None:
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
     system = raft_system(Bounds(servers=2, terms=1))
-    states = explore(system, [], mode="exact", symmetry=symmetry).states
+    states = check(system, [], mode="exact", symmetry=symmetry).states
     assert len(state_graph(system, symmetry=symmetry, max_states=states)) == states
     text = rf"^the graph may have {states - 1} states, but there are more, {states} so far: allow more with max_states$"
     with pytest.raises(TooManyStatesError, match=text) as raised:
         state_graph(system, symmetry=symmetry, max_states=states - 1)
-    assert (raised.value.states, isinstance(raised.value, ModelError)) == (states, True)
+    assert (raised.value.states, isinstance(raised.value, UsageError)) == (states, True)
 
 
 def test_the_limit_can_be_left_out() -> None:
@@ -226,11 +226,11 @@ class Walker:
         return Step(state + 1) if state < self.end else None
 
 
-def test_a_bad_request_is_a_model_error() -> None:
+def test_a_bad_request_is_a_usage_error() -> None:
     system = System([Walker(2)])
-    with pytest.raises(ModelError, match="max_states must be at least 1, not 0"):
+    with pytest.raises(UsageError, match="max_states must be at least 1, not 0"):
         state_graph(system, max_states=0)
-    with pytest.raises(ModelError, match="symmetry must be True or False"):
+    with pytest.raises(UsageError, match="symmetry must be True or False"):
         state_graph(system, symmetry="yes")  # type: ignore[arg-type]
 
 
@@ -247,11 +247,11 @@ class Twice(Walker):
         return Step((state[0], state[1] + 1)) if state[1] < self.end else None
 
 
-def test_a_relabel_that_is_no_symmetry_is_refused() -> None:
-    def relabel(value: Any, names: tuple[int, ...]) -> Any:
+def test_a_permute_that_is_no_symmetry_is_refused() -> None:
+    def permute(value: Any, names: tuple[int, ...]) -> Any:
         return (names[value[0]], value[1]) if isinstance(value, tuple) else value
 
-    system = System([Twice(2)] * 2, relabel=relabel)
+    system = System([Twice(2)] * 2, permute=permute)
     with pytest.raises(ModelError, match=r"a state has more transitions than its renamings.*symmetry=False"):
         state_graph(system)
     assert state_graph(system, symmetry=False).number_of_edges() == 2 * 3
@@ -391,7 +391,7 @@ def test_graphml_is_read_back(labels: Any) -> None:
 
 
 def test_attributes_in_words() -> None:
-    system = token_ring(2, Network.ORDERED, lossy=True)
+    system = token_ring(2, Network.FIFO, lossy=True)
     plain = labelled_graph(state_graph(system, PROPERTIES), PlainLabels())
     assert plain.nodes[0] == {
         "process_0": "Place(pid=0, holds=True)",
@@ -419,9 +419,9 @@ def test_what_violates_and_the_ghost_are_attributes() -> None:
 @pytest.mark.parametrize(
     ("network", "contents", "texts"),
     [
-        (Network.LOSSY_DUPLICATING, {(1, 0, "m"), (0, 1, "m")}, ["p0 \u2192 p1: 'm'", "p1 \u2192 p0: 'm'"]),
+        (Network.DUPLICATING, {(1, 0, "m"), (0, 1, "m")}, ["p0 \u2192 p1: 'm'", "p1 \u2192 p0: 'm'"]),
         (Network.UNORDERED, {((1, 0, "m"), 3), ((1, 0, "n"), 1)}, ["p0 \u2192 p1: 'm' (3 times)", "p0 \u2192 p1: 'n'"]),
-        (Network.ORDERED, {((1, 0), ("m", "n", "m"))}, ["p0 \u2192 p1: 'm', then 'n', then 'm'"]),
+        (Network.FIFO, {((1, 0), ("m", "n", "m"))}, ["p0 \u2192 p1: 'm', then 'n', then 'm'"]),
     ],
 )
 def test_messages_under_way_in_words(network: Network, contents: set[Any], texts: list[str]) -> None:
@@ -430,7 +430,7 @@ def test_messages_under_way_in_words(network: Network, contents: set[Any], texts
 
 
 def test_different_servers_have_different_texts() -> None:
-    bounds = Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, reads=1, network=Network.ORDERED)
+    bounds = Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, reads=1, network=Network.FIFO)
     states = state_graph(raft_system(bounds), max_states=50_000).nodes(data="state")
     servers: set[Any] = {local for _, state in states for local in state.processes}
     servers |= {Node(local.server, DurableState(7)) for local in servers if local.crash_after is None}

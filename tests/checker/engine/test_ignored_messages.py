@@ -9,20 +9,20 @@ from raftproof import (
     DEFER,
     FORBID,
     Deliver,
-    ModelError,
     Network,
     Send,
     Step,
     System,
     always,
     always_step,
-    explore,
+    check,
     simulate,
     state_graph,
 )
 from raftproof.engine import Mode
+from raftproof.errors import ModelError
 
-QUEUES_AND_BAGS = [Network.ORDERED, Network.UNORDERED]
+QUEUES_AND_BAGS = [Network.FIFO, Network.UNORDERED]
 
 
 class Sender:
@@ -83,35 +83,35 @@ def defer(state: str) -> Any:
 @pytest.mark.parametrize("mode", ["reference", "exact"])
 @pytest.mark.parametrize("network", QUEUES_AND_BAGS)
 def test_an_ignored_message_makes_way_for_the_next(network: Network, mode: Mode) -> None:
-    result = explore(system(ignore, network), [SAFE], mode=mode)
+    result = check(system(ignore, network), [SAFE], mode=mode)
     assert result.verdict == "violated"
-    everything = explore(system(ignore, network), [], mode=mode)
-    the_same = explore(system(change_nothing, network), [], mode=mode)
+    everything = check(system(ignore, network), [], mode=mode)
+    the_same = check(system(change_nothing, network), [], mode=mode)
     assert (everything.states, everything.transitions) == (the_same.states, the_same.transitions)
 
 
 @pytest.mark.parametrize("mode", ["reference", "exact"])
 def test_a_deferred_message_stays_and_all_behind_it_wait(mode: Mode) -> None:
-    result = explore(system(defer, Network.ORDERED), [SAFE], mode=mode)
+    result = check(system(defer, Network.FIFO), [SAFE], mode=mode)
     assert (result.verdict, result.states) == ("holds", 3)
-    assert explore(system(defer, Network.UNORDERED), [SAFE], mode=mode).verdict == "violated"
+    assert check(system(defer, Network.UNORDERED), [SAFE], mode=mode).verdict == "violated"
 
 
 def test_random_walks_and_graphs_agree() -> None:
     walked = {
-        answer: simulate(system(answer, Network.ORDERED), [SAFE], seed=1, steps=50, walks=5).verdict
+        answer: simulate(system(answer, Network.FIFO), [SAFE], seed=1, steps=50, walks=5).verdict
         for answer in (ignore, change_nothing, defer)
     }
     assert walked == {ignore: "violated", change_nothing: "violated", defer: "not violated"}
     for answer, states in ((ignore, 6), (change_nothing, 6), (defer, 3)):
-        assert state_graph(system(answer, Network.ORDERED)).number_of_nodes() == states
+        assert state_graph(system(answer, Network.FIFO)).number_of_nodes() == states
 
 
 @pytest.mark.parametrize("mode", ["reference", "exact", "covering"])
 def test_properties_see_the_delivery_of_an_ignored_message(mode: Mode) -> None:
     claim = always_step("Never hello", lambda before, input, step: input != Deliver(0, "hello"))
-    assert explore(system(ignore, Network.LOSSY_DUPLICATING), [claim], mode=mode).verdict == "violated"
-    assert explore(system(defer, Network.LOSSY_DUPLICATING), [claim], mode=mode).verdict == "holds"
+    assert check(system(ignore, Network.DUPLICATING), [claim], mode=mode).verdict == "violated"
+    assert check(system(defer, Network.DUPLICATING), [claim], mode=mode).verdict == "holds"
 
 
 class Without:
@@ -129,11 +129,11 @@ class Without:
 @pytest.mark.parametrize("mode", ["reference", "exact"])
 def test_a_scenario_that_forbids_a_delivery_excludes_all_that_needs_it(mode: Mode) -> None:
     """A queue delivers nothing behind a forbidden `hello`, so no allowed behaviour explodes."""
-    queue = system(ignore, Network.ORDERED, Without("hello"))
+    queue = system(ignore, Network.FIFO, Without("hello"))
     bag = system(ignore, Network.UNORDERED, Without("hello"))
-    assert explore(queue, [SAFE], mode=mode).verdict == "holds"
-    assert explore(bag, [SAFE], mode=mode).verdict == "violated"
-    assert explore(bag, [SAFE], mode=mode).counterexample.events[-1].input == Deliver(0, "bomb")  # type: ignore[union-attr]
+    assert check(queue, [SAFE], mode=mode).verdict == "holds"
+    assert check(bag, [SAFE], mode=mode).verdict == "violated"
+    assert check(bag, [SAFE], mode=mode).counterexample.events[-1].input == Deliver(0, "bomb")  # type: ignore[union-attr]
 
 
 class ForgottenReturn:
@@ -148,4 +148,4 @@ class ForgottenReturn:
 @pytest.mark.parametrize("mode", ["reference", "exact", "covering"])
 def test_a_scenario_without_a_return_forbids_nothing(mode: Mode) -> None:
     with pytest.raises(ModelError, match="the scenario returned None"):
-        explore(system(ignore, Network.LOSSY_DUPLICATING, ForgottenReturn()), [], mode=mode)
+        check(system(ignore, Network.DUPLICATING, ForgottenReturn()), [], mode=mode)

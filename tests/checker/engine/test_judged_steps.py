@@ -10,22 +10,22 @@ from raftproof import (
     FORBID,
     START,
     Deliver,
-    ModelError,
     Network,
     Send,
     Step,
     System,
     always,
     always_step,
+    check,
     describe,
     eventually,
-    explore,
     leads_to,
     no_deadlock,
     recoverable,
     sometimes,
 )
 from raftproof.engine.covering import search
+from raftproof.errors import ModelError
 from raftproof.model.clients import RecordCalls
 from raftproof.raft import Bounds, raft_system
 from raftproof.report.web.goals import find
@@ -58,7 +58,7 @@ def test_the_page_shows_a_violation_at_the_start() -> None:
 def test_the_page_does_not_take_messages_in_flight_for_a_start() -> None:
     sender = Rules(0, {0: {"tells": Step(1, (Send(0, "secret"),))}, 1: {"!secret": Step(2)}})
     narrator = Narrator(System([sender]), [NO_SECRET])
-    events = explore(System([sender]), [always("Early", lambda state: state < 2)]).counterexample.events
+    events = check(System([sender]), [always("Early", lambda state: state < 2)]).counterexample.events
     assert "no way leads there" in find(narrator, narrator.address(events), "No secret is violated").text
 
 
@@ -83,14 +83,14 @@ def only_steps(ghost: int, pid: int, before: Any, input: Any, step: Step) -> Any
 
 @every_engine
 @pytest.mark.parametrize("wrap", [lambda scenario: scenario, RecordCalls])
-@pytest.mark.parametrize("relabel", [None, lambda value, names: value])
+@pytest.mark.parametrize("permute", [None, lambda value, names: value])
 def test_an_exception_counts_only_if_the_scenario_allows_the_input(
-    relabel: Any, wrap: Any, engine: str, monkeypatch: pytest.MonkeyPatch
+    permute: Any, wrap: Any, engine: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
 
     def raises(process: Rules, observe: Any) -> bool:
-        return is_violated(engine, System([process] * 2, scenario=wrap(Observer(observe)), relabel=relabel))
+        return is_violated(engine, System([process] * 2, scenario=wrap(Observer(observe)), permute=permute))
 
     second_try = Rules(0, {0: {"go": Step(1)}, 1: {"go": ValueError()}})
     assert not raises(second_try, one_try)
@@ -98,7 +98,7 @@ def test_an_exception_counts_only_if_the_scenario_allows_the_input(
     # These forbid an unchanged state, but nobody knows the state after an exception.
     assert raises(second_try, only_changes)
     assert raises(second_try, only_steps)
-    if relabel is None:
+    if permute is None:
         assert not raises(Rules(0, {0: {"go": Step(1, (Send(0, "m"),))}, 1: {"!m": ValueError()}}), cut_link)
 
 
@@ -120,7 +120,7 @@ def test_raft_may_raise_on_a_link_that_is_cut(mode: Any) -> None:
 
     def verdict(cut: tuple[int, int]) -> str:
         bounds = Bounds(terms=1, entries=0, cut=(cut,), candidates={1: 0})
-        return explore(raft_system(bounds, Guarded), [], mode=mode).verdict
+        return check(raft_system(bounds, Guarded), [], mode=mode).verdict
 
     assert (verdict((0, 2)), verdict((0, 1))) == ("holds", "violated")
 
@@ -149,7 +149,7 @@ def test_a_predicate_must_return_a_truth_value(answer: Any, engine: str) -> None
 )
 def test_so_must_goals_triggers_and_unfair(claim: Any) -> None:
     with pytest.raises(ModelError, match="expected True or False"):
-        explore(System([MOVER], Network.UNORDERED), [claim])
+        check(System([MOVER], Network.UNORDERED), [claim])
 
 
 @pytest.mark.parametrize("kind", [int, np.bool_])

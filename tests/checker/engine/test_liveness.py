@@ -15,21 +15,21 @@ from hypothesis import strategies as st
 from raftproof import (
     DEFER,
     Deliver,
-    ModelError,
     Network,
     Send,
     Step,
     System,
+    check,
     describe,
     eventually,
-    explore,
     leads_to,
     no_deadlock,
     recoverable,
 )
-from raftproof.budget import LimitError, Watch
+from raftproof.budget import Budget, LimitError
 from raftproof.engine import Event, liveness
 from raftproof.engine.liveness import FairSearch
+from raftproof.errors import UsageError
 from tests.checker.prove.export.test_tlc import needs_tlc
 from tests.conftest import cases
 from tests.support.models.small import Rules
@@ -109,9 +109,9 @@ class RandomProcess:
 
 
 INBOXES = {
-    Network.LOSSY_DUPLICATING: ("{}", r"m \in box", "box", r"box \cup {m}"),
+    Network.DUPLICATING: ("{}", r"m \in box", "box", r"box \cup {m}"),
     Network.UNORDERED: (r"[m \in M |-> 0]", "box[m] > 0", "[box EXCEPT ![m] = @ - 1]", "[box EXCEPT ![m] = @ + 1]"),
-    Network.ORDERED: ("<<>>", r"box # <<>> /\ Head(box) = m", "Tail(box)", "Append(box, m)"),
+    Network.FIFO: ("<<>>", r"box # <<>> /\ Head(box) = m", "Tail(box)", "Append(box, m)"),
 }
 MODULE = r"""---- MODULE Model ----
 EXTENDS Naturals, Sequences
@@ -157,7 +157,7 @@ def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
         for pid, process in enumerate(processes)
         for (state, cause), (after, sent) in process.rules.items()
     )
-    has_duplicates = system.network is Network.LOSSY_DUPLICATING
+    has_duplicates = system.network is Network.DUPLICATING
     constants = (str(has_duplicates).upper(), *INBOXES[system.network], rules, str(system.lossy).upper())
     (tmp_path / "Model.tla").write_text(MODULE % constants)
     for option, claim in CLAIMS.items():
@@ -166,11 +166,11 @@ def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
         (tmp_path / "Model.cfg").write_text(f"SPECIFICATION Spec {option}")
         command = ["java", "-XX:TieredStopAtLevel=1", "-cp", os.environ["TLA2TOOLS"], "tlc2.TLC", "Model.tla"]
         output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
-        result = explore(system, [claim])
+        result = check(system, [claim])
         states = r"\d+" if has_duplicates else result.states  # the result does not count pending messages
         holds = rf"No error has been found.* {states} distinct states found, 0 states left"
         expected = {"holds": holds, "violated": "Deadlock reached|Temporal propert.* violated"}[
-            result.properties[0].status
+            result.properties[0].verdict
         ]
         assert re.search(expected, output, re.DOTALL), output
 
@@ -210,7 +210,7 @@ class Moves:
     ],
 )
 def test_small_systems(processes: list[Moves], claim: Any, shown: str, mode: Any) -> None:
-    assert shown in describe(explore(System(processes), [claim], mode=mode))
+    assert shown in describe(check(System(processes), [claim], mode=mode))
 
 
 def test_the_report_says_that_one_process_is_enough_for_a_goal() -> None:
@@ -220,10 +220,10 @@ def test_the_report_says_that_one_process_is_enough_for_a_goal() -> None:
         eventually("All", lambda states, _: set(states) == {"z"}, "cluster"),
     ]
     system = System([Moves("az"), Moves()])
-    text = describe(explore(system, claims[:2]))
+    text = describe(check(system, claims[:2]))
     assert "✓ One (in some process)" in text
     assert "✓ Can (in some pair)" in text
-    assert "✗ All: violated" in describe(explore(system, claims[2:]))
+    assert "✗ All: violated" in describe(check(system, claims[2:]))
 
 
 WAKE_UP = Step("boss", (Send(1, "wake up"),))
@@ -236,7 +236,7 @@ WAKES = [eventually("Wakes", "awake".__eq__), leads_to("Wakes", "asleep".__eq__,
 @pytest.mark.parametrize("claim", WAKES)
 def test_progress_does_not_rely_on_a_duplicate(claim: Any, mode: Any) -> None:
     def result_of(boss: dict[str, Any], sleeper: dict[str, Any]) -> Any:
-        return explore(System([Rules(WAKE_UP, {"boss": boss}), Rules("starting", sleeper)]), [claim], mode=mode)
+        return check(System([Rules(WAKE_UP, {"boss": boss}), Rules("starting", sleeper)]), [claim], mode=mode)
 
     early = result_of({}, SLEEPER).counterexample
     assert [event.input for event in early.events] == [Deliver(0, "wake up"), "falls asleep"]
@@ -253,16 +253,16 @@ def test_a_duplicate_may_still_prevent_progress() -> None:
         "starting", {"starting": {"!wake up": Step("up")}, "up": {"!wake up": Step("x"), "go": Step("awake")}}
     )
     for claim in (WAKES[0], WAKES[2]):
-        assert explore(System([Rules(WAKE_UP, {}), worker]), [claim]).verdict == "violated"
+        assert check(System([Rules(WAKE_UP, {}), worker]), [claim]).verdict == "violated"
 
 
 def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None:
     refuser = Rules("starting", {"starting": {"!wake up": Step("starting", (Send(0, "no"),))}})
     boss = Rules(WAKE_UP, {"boss": {"repeats": WAKE_UP, "gives up": Step("awake")}})
-    assert explore(System([boss, refuser]), [WAKES[0]]).verdict == "holds"
+    assert check(System([boss, refuser]), [WAKES[0]]).verdict == "holds"
     stubborn = System([Rules(WAKE_UP, {"boss": {"repeats": WAKE_UP}}), refuser])
-    assert explore(stubborn, [no_deadlock()]).verdict == "violated"
-    assert explore(stubborn, [WAKES[0]]).verdict == "violated"
+    assert check(stubborn, [no_deadlock()]).verdict == "violated"
+    assert check(stubborn, [WAKES[0]]).verdict == "violated"
 
 
 @pytest.mark.parametrize("seed", range(cases(300)))
@@ -270,8 +270,8 @@ def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: in
     random = Random(seed)
     processes = [RandomProcess(random, pid) for pid in range(2)]
     for claim in CLAIMS.values():
-        perfect = explore(System(processes, Network.UNORDERED, lossy=False), [claim], mode="reference")
-        default = explore(System(processes), [claim], mode="reference")
+        perfect = check(System(processes, Network.UNORDERED, lossy=False), [claim], mode="reference")
+        default = check(System(processes), [claim], mode="reference")
         assert default.verdict == "violated" or perfect.verdict != "violated"
         if (found := default.counterexample) and found.loop_start is not None:
             assert found.states[found.loop_start] == found.states[-1]
@@ -282,12 +282,12 @@ def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.Monk
         raise LimitError("max_seconds=1")
 
     monkeypatch.setattr(liveness, "WATCH_EVERY", 1)
-    monkeypatch.setattr(Watch, "require_within_limits", expire)
-    result = explore(System([Moves("ab")]), [eventually("p", "z".__eq__)])
-    assert (result.verdict, result.properties[0].status) == ("inconclusive", "unknown")
+    monkeypatch.setattr(Budget, "require_within_limits", expire)
+    result = check(System([Moves("ab")]), [eventually("p", "z".__eq__)])
+    assert (result.verdict, result.properties[0].verdict) == ("inconclusive", "inconclusive")
 
 
 @pytest.mark.parametrize("claim", CLAIMS.values())
 def test_covering_mode_refuses(claim: Any) -> None:
-    with pytest.raises(ModelError, match='use mode="exact"'):
-        explore(System([Moves()]), [claim], mode="covering")
+    with pytest.raises(UsageError, match='use mode="exact"'):
+        check(System([Moves()]), [claim], mode="covering")

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from raftproof import Deliver, Send, Step, System, explore
+from raftproof import Deliver, Send, Step, System, check
 from raftproof.engine import Mode
 
 
@@ -51,12 +51,12 @@ def kept() -> set[int]:
 @pytest.mark.parametrize(("process", "verdict"), [(Late(), "holds"), (Broken(), "violated")])
 def test_no_traceback_outlives_an_exploration(process: Late, verdict: str, mode: Mode) -> None:
     system = System([process] * 2)
-    assert explore(system, [], mode=mode, workers=1).verdict == verdict  # loads and compiles
+    assert check(system, [], mode=mode, workers=1).verdict == verdict  # loads and compiles
     gc.collect()
     gc.disable()
     try:
         before = kept()
-        result = explore(system, [], mode=mode, workers=1)
+        result = check(system, [], mode=mode, workers=1)
         after = kept()
     finally:
         gc.enable()

@@ -6,7 +6,7 @@ state as 1.
 
 import pytest
 
-from raftproof import explore
+from raftproof import check
 from tests.support.models.monoraft import monoraft
 
 
@@ -16,7 +16,7 @@ from tests.support.models.monoraft import monoraft
     [(False, 90_871, 33_422, 26), (True, 239_098, 65_610, 27)],
 )
 def test_reference_mode_counts_what_tlc_counts(restarts: bool, generated: int, distinct: int, depth: int) -> None:
-    result = explore(monoraft(restarts=restarts), [], mode="reference")
+    result = check(monoraft(restarts=restarts), [], mode="reference")
     assert result.verdict == "holds"
     assert (result.transitions + 1, result.states, result.depth + 1) == (generated, distinct, depth)
 
@@ -26,8 +26,8 @@ def test_reference_mode_counts_what_tlc_counts(restarts: bool, generated: int, d
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_covering_mode_meets_the_same_combinations_of_servers(restarts: bool, symmetry: bool) -> None:
     system = monoraft(restarts=restarts)
-    reference = explore(system, [], mode="reference")
-    covering = explore(system, [], mode="covering", symmetry=symmetry)
+    reference = check(system, [], mode="reference")
+    covering = check(system, [], mode="covering", symmetry=symmetry)
     assert covering.complete
     assert covering.symmetry is symmetry
     assert covering.local_tuples == reference.local_tuples

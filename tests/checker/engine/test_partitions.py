@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import FORBID, Property, Result, Step, System, explore
+from raftproof import FORBID, Property, Result, Step, System, check
 from raftproof.budget import Limits
 from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.partitions import Cell, Division
@@ -27,7 +27,7 @@ MEMORY = Limits(max_memory=1 << 40)
 def summary(result: Result) -> tuple[Any, ...]:
     if result.counterexample:
         return result.verdict, result.counterexample.length
-    return result.verdict, result.local_tuples, [checked.status for checked in result.properties]
+    return result.verdict, result.local_tuples, [checked.verdict for checked in result.properties]
 
 
 class ParityBudget(tables.NoticingBudget):
@@ -56,8 +56,8 @@ class RandomCheck:
     def parts(self, cell: Cell) -> list[Cell]:
         return [(*cell, parity) for parity in (0, 1) if len(cell) < 2]
 
-    def explore(self, cell: Cell, **options: Any) -> Result:
-        return explore(replace(self.system, scenario=ParityBudget(cell)), self.properties, mode=self.mode, **options)
+    def check(self, cell: Cell, **options: Any) -> Result:
+        return check(replace(self.system, scenario=ParityBudget(cell)), self.properties, mode=self.mode, **options)
 
 
 @dataclass
@@ -87,7 +87,7 @@ def too_large(*cells: Cell) -> FaultyTasks:
 def test_random_systems(system: System, properties: list[Property], mode: str) -> None:
     problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "exact" else 3]), properties, mode)
     system.processes[0].processes = len(problem.system.processes)
-    whole = problem.explore(())
+    whole = problem.check(())
     assert summary(Division(problem, Tasks(), Limits()).run(4)) == summary(whole)
     compared = 1 if mode == "covering" and whole.counterexample else None  # it does not promise the shortest
     assert summary(Division(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
@@ -115,7 +115,7 @@ def test_the_cells_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None
         return set(search.configurations())
 
     problem, tasks = check_of(bounds), FaultyTasks()
-    assert summary(Division(problem, tasks, Limits()).run(100)) == summary(problem.explore(()))
+    assert summary(Division(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
     whole, parts = combinations(()), list(map(combinations, tasks.explored))
     assert set().union(*parts) == whole
     assert max(map(len, parts)) < len(whole)
@@ -127,7 +127,7 @@ def test_the_cells_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None
 def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
     bounds = replace(MUTANTS[name].bounds, crashes=1)
     problem = replace(check_of(bounds, name, mode), properties=(MUTANTS[name].violates,))
-    assert summary(Division(problem, too_large(()), MEMORY).run()) == summary(problem.explore(()))
+    assert summary(Division(problem, too_large(()), MEMORY).run()) == summary(problem.check(()))
 
 
 SMALL = check_of(Bounds(servers=1, entries=1, crashes=1))
@@ -136,7 +136,7 @@ SMALL = check_of(Bounds(servers=1, entries=1, crashes=1))
 @pytest.mark.parametrize("limit", ["max_states=1", "max_memory", "lost"])
 def test_one_unfinished_cell_is_no_holds(limit: str) -> None:
     result = Division(SMALL, FaultyTasks(lambda task: limit if task.cell == (2, 1) else None), MEMORY).run(6)
-    assert (result.verdict, result.complete, result.properties[0].status) == ("inconclusive", False, "unknown")
+    assert (result.verdict, result.complete, result.properties[0].verdict) == ("inconclusive", False, "inconclusive")
 
 
 def test_a_cell_that_cannot_be_divided_gets_all_memory() -> None:
@@ -147,7 +147,7 @@ def test_a_cell_that_cannot_be_divided_gets_all_memory() -> None:
 def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def explored_again(problem: RaftCheck = SMALL) -> int:
         tasks = FaultyTasks()
-        assert summary(Division(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.explore(()))
+        assert summary(Division(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.check(()))
         return len(tasks.explored)
 
     def full(*_: Any) -> None:

@@ -4,7 +4,8 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from raftproof import FORBID, Deliver, ModelError, Send, Step, System, always, always_step, explore, sometimes
+from raftproof import FORBID, Deliver, Send, Step, System, always, always_step, check, sometimes
+from raftproof.errors import ModelError
 
 MODES = ["reference", "covering"]
 
@@ -57,12 +58,12 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 
 def test_messages_of_a_renamed_network_are_delivered() -> None:
     """A stabiliser may rename a kept network to one whose messages were never looked at in that configuration."""
-    system = System([Lamps()] * 3, scenario=Twice(), relabel=rename)
+    system = System([Lamps()] * 3, scenario=Twice(), permute=rename)
     claim = always("never all out", lambda s, g: any(x.on for x in s) or (g.ons, g.offs) != (2, 2), over="cluster")
-    results = [explore(system, [claim], mode="reference"), explore(system, [claim]),
-               explore(system, [claim], symmetry=False)]  # fmt: skip
+    results = [check(system, [claim], mode="reference"), check(system, [claim]),
+               check(system, [claim], symmetry=False)]  # fmt: skip
     assert [result.verdict for result in results] == ["violated"] * 3
-    tuples = [explore(system, [], mode="reference"), explore(system, []), explore(system, [], symmetry=False)]
+    tuples = [check(system, [], mode="reference"), check(system, []), check(system, [], symmetry=False)]
     assert len({result.local_tuples for result in tuples}) == 1
 
 
@@ -111,35 +112,35 @@ class OnlyOne:
 def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> None:
     if pid >= processes:
         return
-    system = System([Counter()] * processes, relabel=rename_names)
+    system = System([Counter()] * processes, permute=rename_names)
     for claim in (
         always("a state", lambda states, _: states[pid].at < 2, over="cluster"),
         always("a process", lambda state: (state.pid, state.at) != (pid, 2)),
         always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1)),
     ):
-        result = explore(system, [claim])
+        result = check(system, [claim])
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 2
     # Only one process ever moves, so no renaming of its second step is ever executed itself.
-    system = System([Counter()] * processes, scenario=OnlyOne(), relabel=rename_names)
+    system = System([Counter()] * processes, scenario=OnlyOne(), permute=rename_names)
     claim = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
-    assert explore(system, [claim]).verdict == "violated"
+    assert check(system, [claim]).verdict == "violated"
     seen = sometimes("a step", lambda before, input, step: (before.pid, before.at) == (pid, 1), over="step")
-    assert explore(system, [seen]).verdict == "holds"
+    assert check(system, [seen]).verdict == "holds"
 
 
 @pytest.mark.parametrize("processes", [3, 4, 5, 6])
 def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
     for odd in range(processes):
         with pytest.raises(ModelError, match="other than its renamings"):
-            explore(System([Counter(odd)] * processes, relabel=rename_names), [])
+            check(System([Counter(odd)] * processes, permute=rename_names), [])
 
 
 @pytest.mark.parametrize("mode", MODES)
 def test_properties_may_come_from_a_generator(mode: Any) -> None:
     claims = (claim for claim in [always("small", lambda state: state.at < 2)])
-    assert explore(System([Counter()]), claims, mode=mode).verdict == "violated"  # type: ignore[arg-type]
+    assert check(System([Counter()]), claims, mode=mode).verdict == "violated"  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("name", ["", "  ", "No Exception"])
@@ -165,7 +166,7 @@ class Confusable:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_a_delivery_is_no_tuple(mode: Any) -> None:
-    result = explore(System([Confusable()] * 2), [always("never 9", lambda state: state.at != 9)], mode=mode)
+    result = check(System([Confusable()] * 2), [always("never 9", lambda state: state.at != 9)], mode=mode)
     assert result.verdict == "violated"
 
 
@@ -186,7 +187,7 @@ class Watcher:
 def test_a_scenario_counts_even_if_it_is_falsy_and_its_ghost_cannot_be_none(mode: Any) -> None:
     with pytest.raises(ModelError, match="ghost cannot be None"):
         System([Counter()], scenario=Watcher(None))
-    result = explore(System([Counter()], scenario=Watcher(())), [], mode=mode)
+    result = check(System([Counter()], scenario=Watcher(())), [], mode=mode)
     assert (result.verdict, result.states) == ("holds", 2)
 
 
@@ -199,7 +200,7 @@ class Lazy(Counter):
 
 @pytest.mark.parametrize("mode", MODES)
 def test_sends_may_come_from_a_generator(mode: Any) -> None:
-    result = explore(System([Lazy()] * 2), [always("never 9", lambda state: state.at != 9)], mode=mode)
+    result = check(System([Lazy()] * 2), [always("never 9", lambda state: state.at != 9)], mode=mode)
     assert result.verdict == "violated"
 
 
@@ -233,11 +234,11 @@ class Limited:
 def test_wide_antichains_are_kept_whole() -> None:
     """After 3 of 6 messages there are 20 maximal networks for one configuration; each leads somewhere else."""
     system = System([Sender()] * 2, scenario=Limited(3))
-    reference, covering = explore(system, [], mode="reference"), explore(system, [])
+    reference, covering = check(system, [], mode="reference"), check(system, [])
     assert covering.local_tuples == reference.local_tuples
     assert covering.states >= 20
     for wanted in (frozenset({0, 1, 2}), frozenset({3, 4, 5}), frozenset({0, 2, 4})):
-        assert explore(system, [sometimes("gets them", wanted.__eq__)]).verdict == "holds"
+        assert check(system, [sometimes("gets them", wanted.__eq__)]).verdict == "holds"
 
 
 @pytest.mark.parametrize("mode", [*MODES, "exact"])
@@ -252,7 +253,7 @@ def test_wide_antichains_are_kept_whole() -> None:
 def test_a_predicate_that_answers_something_always_true_is_refused(predicate: Any, mode: Any) -> None:
     for claim in (always("small", predicate), always_step("small", lambda before, input, step: predicate(step.state))):
         with pytest.raises(ModelError, match=r"the predicate of 'small' returned .*expected True or False"):
-            explore(System([Counter()]), [claim], mode=mode)
+            check(System([Counter()]), [claim], mode=mode)
 
 
 class Mover:
@@ -273,9 +274,9 @@ class Mover:
 def test_a_property_that_is_wrongly_declared_symmetric_is_still_judged(pid: int, mode: Any) -> None:
     """Only one of three equivalent steps is explored; the predicate is false for another one."""
 
-    def relabel(value: Any, permutation: tuple[int, ...]) -> Any:
+    def permute(value: Any, permutation: tuple[int, ...]) -> Any:
         return (permutation[value[0]], value[1]) if isinstance(value, tuple) else value
 
-    system = System([Mover()] * 3, scenario=Limited(2), relabel=relabel)
+    system = System([Mover()] * 3, scenario=Limited(2), permute=permute)
     claim = always_step("never leaves b", lambda before, input, step: before != (pid, "b"), symmetric=True)
-    assert explore(system, [claim], mode=mode).verdict == "violated"
+    assert check(system, [claim], mode=mode).verdict == "violated"

@@ -45,12 +45,12 @@ def answer_without_violation(judgement: Any) -> str:
     calls = (*judgement.history.calls, *judgement.history.failed)
     if "no write was acknowledged or seen" in str(judgement):  # test_evidence.py has the reads that show a write
         assert sum(may_write(call) and not call.completed for call in calls) >= 3
-        return "undecided"
+        return "inconclusive"
     last = max((call.completed for call in calls if call.completed and shows_state(call)), default=0)
     later = [call for call in calls if call.invoked > last]
     writes = [call for call in calls if may_write(call)]
     has_died = writes and all(call in later for call in writes) and not all(call.completed for call in later)
-    return "accept" if last and not has_died else "undecided"
+    return "accept" if last and not has_died else "inconclusive"
 
 
 def shows_state(call: Any) -> bool:

@@ -13,9 +13,8 @@ from types import FrameType
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.conformance import judge_history
 from raftproof.engine.jit.compiler import CACHE
-from raftproof.history import ClientEvent
+from raftproof.history import ClientEvent, judge_history
 from raftproof.history.formats.json_lines import JsonEvent, event_line
 from tests.conftest import ROOT
 
@@ -98,16 +97,16 @@ def hard_history() -> list[ClientEvent]:
     return [*events, ClientEvent("invoke", 99, "get", key="k"), ClientEvent("ok", 99, "get", key="k", result=-1)]
 
 
-def test_a_limit_makes_it_undecided() -> None:
+def test_a_limit_makes_it_inconclusive() -> None:
     judgement = judge_history(hard_history(), model="keyvalue", max_configurations=20_000)
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert judgement.why == 'stopped at max_configurations=20000 at key "k"'
     assert 20_000 <= judgement.details["configurations"] <= 20_002
     judgement = judge_history(hard_history(), model="keyvalue", max_seconds=0.2)
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert judgement.why == 'stopped at max_seconds=0.2 at key "k"'
     assert judgement.checked == 0
-    assert judge_history(hard_history(), model="keyvalue", max_memory=1 << 20).answer == "undecided"
+    assert judge_history(hard_history(), model="keyvalue", max_memory=1 << 20).verdict == "inconclusive"
 
 
 def test_time_limits_nothing_unless_asked(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -139,7 +138,7 @@ def test_the_command_ends_at_its_limit(
     arguments = [str(written(tmp_path)), "--format", "json", "--model", "keyvalue", option, limit]
     code, out, _ = run(arguments, capsys)
     assert code == 3
-    assert out.startswith("UNDECIDED")
+    assert out.startswith("INCONCLUSIVE")
     assert f"{option[2:].replace('-', '_')}={limit}" in out
 
 
@@ -174,11 +173,11 @@ def test_bad(judge):
 def test_missing(judge):
     judge.history("nowhere.log", format="jepsen")
 
-def test_undecided(judge):
+def test_inconclusive(judge):
     judge.history({hard!r}, format="json", model="keyvalue", max_seconds=0)
 
-def test_undecided_is_allowed(judge):
-    judge.history({hard!r}, format="json", model="keyvalue", max_seconds=0, allow_undecided=True)
+def test_inconclusive_is_allowed(judge):
+    judge.history({hard!r}, format="json", model="keyvalue", max_seconds=0, allow_inconclusive=True)
 """
 
 
@@ -191,7 +190,7 @@ def test_the_fixture_fails_a_test_with_the_report(
     result = pytester.runpytest_subprocess()
     result.assert_outcomes(passed=2, failed=3)
     result.stdout.fnmatch_lines(
-        ["REJECT: *stale-read.log: line 6*", "nowhere.log: cannot be read*", "UNDECIDED: *max_seconds=0*"]
+        ["REJECT: *stale-read.log: line 6*", "nowhere.log: cannot be read*", "INCONCLUSIVE: *max_seconds=0*"]
     )
     assert "Traceback" not in result.stdout.str()
     assert "raftproof.pytest_plugin" not in "".join(
@@ -206,7 +205,7 @@ def test_pytest_starts_without_the_engines(pytester: pytest.Pytester) -> None:
 
         def test_nothing(request):
             assert request.config.pluginmanager.hasplugin("raftproof")
-            assert not {"numba", "numpy", "z3", "raftproof"} & set(sys.modules)
+            assert not {"numba", "numpy", "z3", "msgspec", "raftproof.engine"} & set(sys.modules)
         """
     )
     pytester.runpytest_subprocess("-p", "no:hypothesispytest").assert_outcomes(passed=1)

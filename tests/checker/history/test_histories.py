@@ -4,8 +4,7 @@ from typing import Any
 
 import pytest
 
-from raftproof.conformance import judge_history
-from raftproof.history import KeyValue, Register
+from raftproof.history import KeyValue, Register, judge_history
 from tests.conftest import ROOT
 
 HISTORIES = ROOT / "tests" / "data" / "histories"
@@ -49,7 +48,7 @@ def judge(name: str, model: Any = None) -> Any:
 @pytest.mark.parametrize(("name", "model", "line"), TABLE, ids=[row[0] for row in TABLE])
 def test_the_verdict(name: str, model: str | None, line: int | None) -> None:
     judgement = judge(name, model)
-    assert judgement.answer == ("accept" if line is None else "reject"), str(judgement)
+    assert judgement.verdict == ("accept" if line is None else "reject"), str(judgement)
     if judgement.rejection:
         assert judgement.rejection.where.startswith(f"line {line}"), str(judgement)
         assert judgement.rejection.rule == "linearizability"
@@ -100,5 +99,5 @@ def test_revisions_keep_keys_together() -> None:
 
 def test_a_model_may_be_given_instead_of_a_name() -> None:
     assert judge("appends-in-order.txt", KeyValue("")).is_accepted
-    assert judge("appends-in-order.txt", KeyValue(None)).answer == "reject"
-    assert judge("stale-read.log", Register()).answer == "reject"
+    assert judge("appends-in-order.txt", KeyValue(None)).verdict == "reject"
+    assert judge("stale-read.log", Register()).verdict == "reject"

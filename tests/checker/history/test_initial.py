@@ -6,9 +6,8 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.conformance import judge_history
-from raftproof.history import ClientEvent, KeyValue
-from raftproof.model import ModelError
+from raftproof.errors import FormatError
+from raftproof.history import ClientEvent, KeyValue, judge_history
 
 BEGAN_WITH_0 = """{:process 0, :type :invoke, :f :read, :value nil}
 {:process 0, :type :ok, :f :read, :value 0}
@@ -117,7 +116,7 @@ def test_a_deleted_key_holds_nothing_whatever_it_began_with() -> None:
     events = [ClientEvent("invoke", 1, "delete"), ClientEvent("ok", 1, "delete"), ClientEvent("invoke", 1, "get")]
     for result, answer in ((None, "accept"), (0, "reject")):
         judged = judge_history([*events, ClientEvent("ok", 1, "get", result=result)], model=KeyValue(), initial=0)
-        assert judged.answer == answer
+        assert judged.verdict == answer
 
 
 def test_a_history_may_tell_its_initial_value(tmp_path: Path) -> None:
@@ -129,5 +128,5 @@ def test_a_history_may_tell_its_initial_value(tmp_path: Path) -> None:
     ]
     file.write_text("\n".join(lines), encoding="utf-8")
     assert judge_history(file, format="json", model="register").is_accepted
-    with pytest.raises(ModelError, match="invalid initial value: Expected `object`, got `int`"):
+    with pytest.raises(FormatError, match="invalid initial value: Expected `object`, got `int`"):
         judge_history([ClientEvent("invoke", 1, "get", "k")], model="etcd", initial=0)

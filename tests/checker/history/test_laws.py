@@ -26,7 +26,7 @@ def test_what_a_correct_store_shows_is_accepted(
     world = WORLDS[name]
     events = simulated(world, Random(seed), operations, processes, crashes)
     judgement = judge_history(events, model=world.model)
-    assert judgement.answer == answer_without_violation(judgement)
+    assert judgement.verdict == answer_without_violation(judgement)
     assert judgement.checked == (len(judgement.history.calls) if judgement.is_accepted else 0)
     for part, found in judgement.parts:
         require_linearization(judgement.model, part.calls, found.order)
@@ -50,7 +50,7 @@ def test_the_verdict_is_that_of_trying_everything(name: str, seed: int, operatio
     events = faulty(world, random, operations, processes)
     judgement = judge_history(events, model=world.model)
     expected = is_linearizable_by_keys(world.model, calls_of(events))
-    assert judgement.answer == (answer_without_violation(judgement) if expected else "reject")
+    assert judgement.verdict == (answer_without_violation(judgement) if expected else "reject")
 
 
 def is_linearizable_by_keys(model: Model, calls: list[ClientCall]) -> bool:
@@ -120,8 +120,8 @@ def test_a_history_with_fewer_outcomes_is_no_less_linearizable(
 ) -> None:
     world, random = WORLDS[name], Random(seed)
     events = faulty(world, random, operations, processes)
-    before = judge_history(events, model=world.model).answer
+    before = judge_history(events, model=world.model).verdict
     fewer = [replace(event, type="info") if random.random() < 0.3 and event.type == "ok" else event for event in events]
-    after = judge_history(fewer, model=world.model).answer
+    after = judge_history(fewer, model=world.model).verdict
     assert (before, after) != ("accept", "reject")
     assert all(call.result is UNKNOWN for call in calls_of(fewer) if call.completed is None)

@@ -8,7 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import FORBID, ModelError, Network, Send, Step, System, explore
+from raftproof import FORBID, Network, Send, Step, System, check
+from raftproof.errors import ModelError
 from raftproof.history import ClientEvent, Model, judge_history
 from raftproof.history.catalogue import MODELS
 from raftproof.model.clients import (
@@ -76,7 +77,7 @@ class NoSecondCell:
 
 def verdict(reader: Client, scenario: Any) -> str:
     system = System([Cell(), Cell(), Client((0, "write", 1)), reader], Network.UNORDERED, scenario=scenario)
-    return explore(system, [linearizable(Register()), answered("read")]).verdict
+    return check(system, [linearizable(Register()), answered("read")]).verdict
 
 
 def test_a_read_that_begins_after_a_write_must_see_it() -> None:
@@ -93,7 +94,7 @@ def test_mistakes_are_named() -> None:
         verdict(Client((0, "get")), RecordCalls())
     with pytest.raises(ModelError, match="for a key, give None"):
         verdict(Client((0, "read", "k")), RecordCalls())
-    assert explore(System([Cell()], scenario=RecordCalls()), [linearizable(Register())]).verdict == "vacuous"
+    assert check(System([Cell()], scenario=RecordCalls()), [linearizable(Register())]).verdict == "vacuous"
     with pytest.raises(ModelError, match="without an open operation"):
         with_output((), 0, Return())
 
@@ -137,7 +138,7 @@ class Scripted(Cell):
 def verdict_of_session(name: str, session: list[tuple[Any, Any]]) -> str:
     client = Client(*[(0, *operation) for operation, _ in session])
     system = System([Scripted([result for _, result in session]), client], scenario=RecordCalls())
-    return explore(system, [linearizable(MODELS[name](""))]).verdict
+    return check(system, [linearizable(MODELS[name](""))]).verdict
 
 
 @pytest.mark.parametrize("name", MODELS)

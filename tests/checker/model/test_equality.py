@@ -11,8 +11,9 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec import Struct
 
-from raftproof import FORBID, Deliver, ModelError, NoticingScenario, Send, Step, System, always, always_step, explore
+from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, check
 from raftproof.engine.covering import search
+from raftproof.errors import ModelError
 from raftproof.model.equality import is_identical
 from tests.support.models.small import Observer, Rules, every_engine, is_violated, run
 
@@ -207,14 +208,14 @@ def test_covering_mode_does_not_take_one_message_for_another(results: Any, monke
     assert_refused("states", "covering", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
 
 
-def test_a_relabel_that_changes_a_type_is_refused() -> None:
+def test_a_permute_that_changes_a_type_is_refused() -> None:
     class Server(Rules):
         def initial(self, pid: int) -> Any:
             return Leader(pid)
 
-    system = System([Server(None, {})] * 2, relabel=lambda state, names: state and (names[state[0]],))
+    system = System([Server(None, {})] * 2, permute=lambda state, names: state and (names[state[0]],))
     with pytest.raises(ModelError, match="are equal, but of different types"):
-        explore(system, [])
+        check(system, [])
 
 
 @every_engine

@@ -10,13 +10,14 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftimpl.core.types import RequestVoteResponse
-from raftproof import Deliver, ModelError, Network, assert_holds, explore
+from raftproof import Deliver, Network, assert_holds, check
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
+from raftproof.errors import UsageError
 from raftproof.raft import SAFETY, Bounds, raft_properties, raft_system, safety
 from raftproof.raft.bounds import NEWER
 from raftproof.raft.properties import WITNESSES
-from raftproof.raft.system import relabel_raft
+from raftproof.raft.system import permute_raft
 from tests.conftest import cases
 
 ALL_THREE = Bounds(servers=2, terms=2, entries=0, compactions=1, transfers=1, quorum_timeouts=1)
@@ -57,20 +58,20 @@ def longer_if(is_long: bool, value: Any) -> Any:
 )
 def test_pinned_counts(row: tuple[Bounds, int, int, int, int, int]) -> None:
     bounds, states, transitions, tuples, symmetric, kept = row
-    reference = explore(raft_system(bounds), safety(bounds), mode="reference")
+    reference = check(raft_system(bounds), safety(bounds), mode="reference")
     assert (reference.verdict, reference.complete) == ("holds", True)
     assert (reference.states, reference.transitions, reference.local_tuples) == (states, transitions, tuples)
     for symmetry in (True, False):
-        exact = explore(raft_system(bounds), safety(bounds), mode="exact", symmetry=symmetry)
+        exact = check(raft_system(bounds), safety(bounds), mode="exact", symmetry=symmetry)
         assert (exact.verdict, exact.all_states, exact.local_tuples) == ("holds", states, tuples)
     for symmetry, count in ((True, symmetric), (False, kept)):
-        covering = explore(raft_system(bounds), safety(bounds), mode="covering", symmetry=symmetry)
+        covering = check(raft_system(bounds), safety(bounds), mode="covering", symmetry=symmetry)
         assert (covering.verdict, covering.local_tuples, covering.states) == ("holds", tuples, count)
 
 
 def test_leadership_is_not_transferred_to_learners() -> None:
     bounds = Bounds(servers=1, spares=1, terms=1, entries=0, changes=1, learners=True, transfers=1)
-    assert explore(raft_system(bounds), safety(bounds)).verdict == "holds"
+    assert check(raft_system(bounds), safety(bounds)).verdict == "holds"
 
 
 @pytest.mark.parametrize(
@@ -91,21 +92,21 @@ def test_leadership_is_not_transferred_to_learners() -> None:
     ids=lambda bounds: bounds.in_words()[:60],
 )
 def test_every_property_holds_and_every_witness_is_found(bounds: Bounds) -> None:
-    result = explore(raft_system(bounds), raft_properties(bounds))
+    result = check(raft_system(bounds), raft_properties(bounds))
     assert_holds(result)
     names = {checked.name for checked in result.properties}
     assert {claim.name for claim in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
 
 
-@pytest.mark.parametrize("network", [Network.UNORDERED, Network.ORDERED])
+@pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 @pytest.mark.parametrize("lossy", [True, False])
 def test_other_networks(network: Network, lossy: bool) -> None:
     bounds = Bounds(servers=2, terms=2, entries=1, network=network, lossy=lossy)
-    assert_holds(explore(raft_system(bounds), raft_properties(bounds), mode="exact"))
+    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="exact"))
     bounds = replace(ALL_THREE, network=network, lossy=lossy)
-    assert_holds(explore(raft_system(bounds), raft_properties(bounds), mode="exact"))
+    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="exact"))
     bounds = Bounds(servers=2, terms=1, entries=1, forwarding=True, network=network, lossy=lossy)
-    assert_holds(explore(raft_system(bounds), raft_properties(bounds), mode="exact"))
+    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="exact"))
 
 
 WITNESSED = [
@@ -123,7 +124,7 @@ WITNESSED = [
     Bounds(servers=2, terms=1, entries=0, transfers=1, compactions=1, network=Network.UNORDERED),
     Bounds(servers=3, terms=1, entries=0, compactions=1),
     Bounds(servers=3, terms=1, entries=0, compactions=1, transfers=1),
-    Bounds(servers=3, terms=1, entries=1, compactions=1, network=Network.ORDERED, lossy=False),
+    Bounds(servers=3, terms=1, entries=1, compactions=1, network=Network.FIFO, lossy=False),
     Bounds(servers=3, terms=1, entries=1, compactions=1),
     Bounds(servers=3, terms=2, entries=0, compactions=1),
     Bounds(servers=2, terms=1, entries=1, reads=1, heartbeats=1, forwarding=True),
@@ -140,17 +141,17 @@ def test_every_witness_is_expected_somewhere() -> None:
     ids=lambda bounds: bounds.in_words()[:90],
 )
 def test_witnesses_are_found_where_they_are_expected(bounds: Bounds) -> None:
-    mode: Any = "covering" if bounds.network is Network.LOSSY_DUPLICATING else "exact"
+    mode: Any = "covering" if bounds.network is Network.DUPLICATING else "exact"
     possible = [witness.property for witness in WITNESSES if witness.possible(bounds)]
-    assert_holds(explore(raft_system(bounds), possible, mode=mode))
+    assert_holds(check(raft_system(bounds), possible, mode=mode))
 
 
 def test_messages_are_delivered_only_where_the_links_are_not_cut() -> None:
     bounds = Bounds(servers=3, terms=1, entries=0, cut=((0, 1), (2, 0)))
     never = [p for p in raft_properties(bounds) if p.name == "A leader is elected"]
-    assert explore(raft_system(bounds), never).verdict == "holds"  # s1 and s2 still can
+    assert check(raft_system(bounds), never).verdict == "holds"  # s1 and s2 still can
     bounds = Bounds(servers=3, terms=1, entries=0, cut=((0, 1), (2, 0), (1, 2)))
-    assert explore(raft_system(bounds), never).verdict == "vacuous"
+    assert check(raft_system(bounds), never).verdict == "vacuous"
 
 
 def test_only_candidates_start_elections() -> None:
@@ -174,17 +175,17 @@ def test_only_candidates_start_elections() -> None:
     ],
 )
 def test_bounds_that_make_no_model(arguments: dict[str, Any], text: str) -> None:
-    with pytest.raises(ModelError, match=text):
+    with pytest.raises(UsageError, match=text):
         Bounds(**arguments)
 
 
 def test_bounds_survive_json() -> None:
-    bounds = Bounds(servers=5, network=Network.ORDERED, candidates={2: 1}, cut=((0, 1),), crashes=1, torn_steps=True)
+    bounds = Bounds(servers=5, network=Network.FIFO, candidates={2: 1}, cut=((0, 1),), crashes=1, torn_steps=True)
     assert Bounds.from_dict(bounds.to_dict()) == bounds
     before_changes = {name: bound for name, bound in bounds.to_dict().items() if name not in NEWER}
     assert Bounds.from_dict(before_changes) == bounds
     for broken in ({}, {**bounds.to_dict(), "network": "tcp"}, {**bounds.to_dict(), "colour": "red"}):
-        with pytest.raises(ModelError, match="invalid bounds of a Raft model"):
+        with pytest.raises(UsageError, match="invalid bounds of a Raft model"):
             Bounds.from_dict(broken)
 
 
@@ -233,13 +234,13 @@ def test_the_model_treats_all_servers_alike(choices: list[int], p: tuple[int, ..
     def visit(before: Any, successor: Any) -> None:
         pid, given_, _ = successor.event
         is_mail = isinstance(given_, Deliver)
-        renamed = Deliver(p[given_.sender], given_.message) if is_mail else relabel_raft(given_, p)
-        node = relabel_raft(before.processes[pid], p)
+        renamed = Deliver(p[given_.sender], given_.message) if is_mail else permute_raft(given_, p)
+        node = permute_raft(before.processes[pid], p)
         step = system.processes[p[pid]].step(node, renamed)
         assert step is not None
-        assert step.state == relabel_raft(successor.step.state, p)
-        ghost = observer.observe(relabel_raft(before.ghost, p), p[pid], node, renamed, step)
-        assert ghost == relabel_raft(successor.state.ghost, p)
+        assert step.state == permute_raft(successor.step.state, p)
+        ghost = observer.observe(permute_raft(before.ghost, p), p[pid], node, renamed, step)
+        assert ghost == permute_raft(successor.state.ghost, p)
 
     walk(FIVE, choices, visit)
 

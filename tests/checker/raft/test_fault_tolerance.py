@@ -17,8 +17,8 @@ from raftimpl.core.types import (
     Send,
     ServerState,
 )
-from raftproof import System, always_step, explore
-from raftproof.budget import Limits, Watch
+from raftproof import System, always_step, check
+from raftproof.budget import Budget, Limits
 from raftproof.cli.main import main
 from raftproof.engine import Counterexample
 from raftproof.engine.covering.search import CoveringSearch
@@ -235,7 +235,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
     continuations = Continuations(bounds, variant, lambda: None)
     for situation in list(situations(bounds, variant))[::9]:
         processes = [From(process.raft, bounds)] * bounds.servers
-        result = explore(System(processes, scenario=OneNewWrite()), [goal], symmetry=False)
+        result = check(System(processes, scenario=OneNewWrite()), [goal], symmetry=False)
         assert result.complete or result.verdict == "violated"
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 
@@ -278,7 +278,7 @@ def test_the_time_may_be_over_between_two_situations(monkeypatch: pytest.MonkeyP
     """Here the time is over as soon as the first situation was looked at."""
     looked_at: list[Situation] = []
     monkeypatch.setattr(Continuations, "search", lambda self, situation: looked_at.append(situation))
-    monkeypatch.setattr(Watch, "limit_reached", lambda *_: "max_seconds=1" if looked_at else None)
+    monkeypatch.setattr(Budget, "limit_reached", lambda *_: "max_seconds=1" if looked_at else None)
     table = explore_failures(3, runs=SMALL)
     assert (table.rows, table.limit, len(looked_at)) == ((), "max_seconds=1", 1)
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft, persist_change
 from raftimpl.core.types import Apply, Output, Persist, ServerState
-from raftproof import Property, explore
+from raftproof import Property, check
 from raftproof.cli.main import main
 from raftproof.cli.mutants import explore_mutant, is_as_expected
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
@@ -152,7 +152,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
 @pytest.mark.parametrize("mutant", [mutant for mutant in HARMFUL if mutant.name not in LONG], ids=name_of)
 def test_exact_mode_finds_the_shortest(mutant: Mutant) -> None:
     claims = [claim_named(mutant.violates, mutant.bounds, mutant.variant)]
-    found = explore(raft_system(mutant.bounds, mutant.variant), claims, mode="exact").counterexample
+    found = check(raft_system(mutant.bounds, mutant.variant), claims, mode="exact").counterexample
     assert found is not None
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])
 
@@ -168,7 +168,7 @@ def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
 def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
     """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""
     claims = [claim_named(mutant.violates, mutant.bounds)]
-    result = explore(raft_system(mutant.bounds), claims, max_states=3_000)
+    result = check(raft_system(mutant.bounds), claims, max_states=3_000)
     assert result.verdict in {"holds", "inconclusive"}
 
 
@@ -204,9 +204,9 @@ class PersistVoteMuchLater(Raft):
 def test_a_step_is_torn_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:
     bounds = Bounds(servers=servers, terms=1, entries=0, crashes=1, torn_steps=True)
     claims = [checked for checked in safety(bounds) if checked.name == name]
-    assert explore(raft_system(bounds, variant), claims).verdict == "violated"
+    assert check(raft_system(bounds, variant), claims).verdict == "violated"
     whole = Bounds(servers=servers, terms=1, entries=0, crashes=1)
-    assert explore(raft_system(whole, variant), claims).verdict == "holds"
+    assert check(raft_system(whole, variant), claims).verdict == "holds"
 
 
 def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:

@@ -27,13 +27,14 @@ from raftimpl.core.types import (
     ServerState,
     durable,
 )
-from raftproof import Network, System, explore
+from raftproof import Network, System, check
 from raftproof.cli.mutants import explore_mutant, is_refused_as_expected
-from raftproof.model import DEFER, Deliver, ModelError, Property, Send, Step
+from raftproof.errors import ModelError
+from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
 from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess
 from raftproof.raft.refinement import NAME, Refinement, refinement, refines, refused_at
-from raftproof.raft.system import Observer, relabel_raft
+from raftproof.raft.system import Observer, permute_raft
 from raftproof.refinement.actions import ACTIONS, WITHOUT_GHOSTS
 from raftspec.logic import Kind, functions_in
 from raftspec.proof import RAFT
@@ -67,7 +68,7 @@ def test_a_step_is_judged(name: str) -> None:
 
 # Torn steps
 
-RELIABLE = Bounds(terms=2, crashes=1, torn_steps=True, network=Network.ORDERED, lossy=False)
+RELIABLE = Bounds(terms=2, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False)
 """Where messages are lost a torn step is a whole one whose messages are lost."""
 
 
@@ -321,13 +322,13 @@ def broken_system(change: type[Raft] | Change, bounds: Bounds) -> System:
     if isinstance(change, type):
         return raft_system(bounds, change)
     processes = [Changed(bounds, change)] * bounds.servers
-    return System(processes, bounds.network, scenario=Observer(bounds), relabel=relabel_raft)
+    return System(processes, bounds.network, scenario=Observer(bounds), permute=permute_raft)
 
 
 @pytest.mark.parametrize("name", BROKEN)
 def test_more_bugs_are_refused(name: str) -> None:
     change, bounds, action, text = BROKEN[name]
-    found = explore(broken_system(change, bounds), [refines(bounds.servers)]).counterexample
+    found = check(broken_system(change, bounds), [refines(bounds.servers)]).counterexample
     assert found is not None
     assert (refused_at(found), found.explanation) == (action, text)
 
@@ -340,7 +341,7 @@ def test_more_bugs_are_refused(name: str) -> None:
     [
         Bounds(servers=1, terms=2, entries=1, crashes=1, torn_steps=True, network=Network.UNORDERED),
         Bounds(servers=2, terms=2, entries=1, crashes=1),
-        Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, network=Network.ORDERED, lossy=False),
+        Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False),
         Bounds(servers=2, terms=2, entries=0, crashes=1, torn_steps=True, network=Network.UNORDERED, lossy=False),
         Bounds(
             terms=1,
@@ -353,7 +354,7 @@ def test_more_bugs_are_refused(name: str) -> None:
             network=Network.UNORDERED,
             lossy=False,
         ),
-        Bounds(servers=2, terms=2, entries=1, reads=1, forwarding=True, network=Network.ORDERED),
+        Bounds(servers=2, terms=2, entries=1, reads=1, forwarding=True, network=Network.FIFO),
         Bounds(servers=2, terms=1, entries=2, forwarding=True, batch=1),
         Bounds(servers=2, terms=2, entries=0, heartbeats=1, reads=1),
         Bounds(servers=3, terms=1, entries=1, batch=1),
@@ -362,7 +363,7 @@ def test_more_bugs_are_refused(name: str) -> None:
     ids=lambda bounds: bounds.in_words()[:90],
 )
 def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) -> None:
-    result = explore(raft_system(bounds), [refines(bounds.servers)], mode="exact")
+    result = check(raft_system(bounds), [refines(bounds.servers)], mode="exact")
     assert (result.verdict, result.complete) == ("holds", True)
 
 
@@ -374,9 +375,9 @@ def test_torn_steps_are_among_them() -> None:
             torn.append(step)
         return refinement(3).holds(before, input, step)
 
-    bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True, network=Network.ORDERED, lossy=False)
+    bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False)
     claim = Property(NAME, safety()[-1].kind, "step", judged)
-    assert explore(raft_system(bounds), [claim], mode="exact", max_states=20_000).counterexample is None
+    assert check(raft_system(bounds), [claim], mode="exact", max_states=20_000).counterexample is None
     assert sum(bool(step.sends) for step in torn) > 10
 
 

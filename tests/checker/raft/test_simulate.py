@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from raftproof import Network, explore, simulate
+from raftproof import Network, check, simulate
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system
 from raftproof.raft.simulation import RATES, SHARES, budgets, figures
@@ -62,7 +62,7 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
     assert main(["simulate", "--mutant", name, "--seed", "2", "--walks", "20"]) == 0
 
 
-@pytest.mark.thorough(but=["[--network ordered"])
+@pytest.mark.thorough(but=["[--network fifo"])
 @pytest.mark.parametrize(
     "options",
     [
@@ -71,7 +71,7 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
         ["--servers", "3", "--forwarding", "--batch", "1"],
         ["--servers", "4", "--torn-steps", "--forwarding"],
         ["--network", "unordered"],
-        ["--network", "ordered", "--no-lossy"],
+        ["--network", "fifo", "--no-lossy"],
         ["--servers", "1"],
     ],
     ids=" ".join,
@@ -104,7 +104,7 @@ def test_walks_meet_every_witness_and_many_terms() -> None:
 def test_walks_stay_within_the_bounds() -> None:
     """All that walks of a small cluster count is within what the exploration of it finds."""
     bounds = Bounds(servers=2, terms=2, entries=1, crashes=1)
-    assert explore(raft_system(bounds), raft_properties(bounds)).verdict == "holds"
+    assert check(raft_system(bounds), raft_properties(bounds)).verdict == "holds"
     found = simulate(
         raft_system(bounds), raft_properties(bounds), seed=1, steps=300, walks=60, rates=RATES, measure=figures
     )
@@ -121,7 +121,7 @@ def test_walks_stay_within_the_bounds() -> None:
         "quorum timeouts": 0,
         "membership changes": 0,
     }
-    assert all(checked.status == "met" for checked in found.properties if checked.kind.value == "sometimes")
+    assert all(checked.verdict == "met" for checked in found.properties if checked.kind.value == "sometimes")
 
 
 def test_budgets_grow_with_the_steps_and_make_bounds() -> None:
@@ -147,6 +147,6 @@ def test_a_generic_report_needs_no_raft() -> None:
     found = simulate(system, raft_properties(bounds), seed=1, bounds=bounds.to_dict())
     document: dict[str, Any] = result_document(found, PlainLabels())
     assert document["counterexample"]["length"] == found.counterexample.length  # type: ignore[union-attr]
-    assert document["bounds"]["network"] == Network.LOSSY_DUPLICATING.value
+    assert document["bounds"]["network"] == Network.DUPLICATING.value
     assert "VIOLATED: a property is violated." in result_text(found, "")
     assert f"(--seed {found.walk_seed} --walks 1 is this walk alone)" in result_text(found, "")

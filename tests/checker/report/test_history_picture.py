@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from raftproof.errors import UsageError
 from raftproof.history import ClientEvent, HistoryJudgement, KeyValue, judge_history
-from raftproof.model import ModelError
 from raftproof.report.history_picture import MAX_DRAWN, picture, require_picture
 from tests.checker.history.simulated import WORLDS, faulty
 from tests.conftest import ROOT
@@ -102,5 +102,5 @@ def test_every_picture_is_xml_with_a_bar_for_each_operation(name: str, seed: int
 
 
 def test_other_names_are_refused(tmp_path: Path) -> None:
-    with pytest.raises(ModelError, match=r"should end with \.svg or \.html"):
+    with pytest.raises(UsageError, match=r"should end with \.svg or \.html"):
         require_picture(tmp_path / "p.png")

@@ -8,10 +8,11 @@ from examples import chain_replication, lease_lock
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof import ModelError, Network, System, explore, html_report
+from raftproof import Network, System, check, html_report
 from raftproof.cli.main import main
-from raftproof.conformance import UnreadableError, judge_trace
+from raftproof.conformance import judge_trace
 from raftproof.engine.semantics import Semantics
+from raftproof.errors import FormatError, UsageError
 from raftproof.raft import MUTANTS, Bounds
 from raftproof.report.web import goals, recordings
 from raftproof.report.web.narrator import Cursor, Narrator
@@ -71,7 +72,7 @@ def test_conditions(condition: str, answer: str) -> None:
     "condition", ["", "s9 is leader", "s0.trem > 1", "s0.role == laeder", "s0.term > x", "1.5 > 1"]
 )
 def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
-    with pytest.raises(ModelError, match="expected"):
+    with pytest.raises(UsageError, match="expected"):
         goals.find(RaftNarrator(Bounds()), "", condition)
 
 
@@ -80,7 +81,7 @@ def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
     for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
         assert goals.find(narrator, "", condition).address
     for condition in ("p0.is_held == true", "p0.token == p1.token + 1", "p0.tokn == 1", "p2.state > 1"):
-        with pytest.raises(ModelError, match="expected"):
+        with pytest.raises(UsageError, match="expected"):
             goals.find(narrator, "", condition)
     assert "p2.state can be 'reading', 'refused'" in goals.find(narrator, "", "p2.state == writen").text
 
@@ -102,7 +103,7 @@ def test_a_search_says_what_its_limits_leave_open(monkeypatch: pytest.MonkeyPatc
 
 def test_a_report_of_a_lasso_with_own_drawing() -> None:
     system, properties = chain_replication.chain_replication(wrong=True), chain_replication.PROPERTIES
-    found = explore(system, properties).counterexample
+    found = check(system, properties).counterexample
     text = html_report(system, properties, found, draw=lambda state: {"kind": type(state).__name__})
     assert '"kind":"ClientState"' in text
     assert "Nothing more happens: the goal is never reached" in text
@@ -114,7 +115,7 @@ def test_every_trace_ends_at_the_step_that_the_judge_names(monkeypatch: pytest.M
         format = "etcd" if path.suffix == ".ndjson" else "raftproof"
         try:
             judgement = judge_trace(path, format)
-        except UnreadableError:
+        except FormatError:
             continue
         page = recordings.trace_page(path, format)
         rejection = judgement.rejection

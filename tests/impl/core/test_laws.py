@@ -33,7 +33,7 @@ from raftimpl.core.types import (
     durable,
 )
 from raftimpl.server.transport.protocol import ClockedMessage, decode_message
-from raftproof.raft.process import relabel_disk, relabel_server
+from raftproof.raft.process import permute_disk, permute_server
 from tests.impl.core import strategies as s
 
 PERMUTATIONS = st.sampled_from(list(permutations(range(s.SERVERS))))
@@ -61,16 +61,16 @@ def renamed_output(output: Any, permutation: tuple[int, ...]) -> Any:
 def test_a_renamed_server_does_the_same_renamed(given_: tuple[ServerState, Any], p: tuple[int, ...]) -> None:
     state, input = given_
     plain = s.CLUSTER.step(state, input)
-    renamed = s.CLUSTER.step(relabel_server(state, p), renamed_input(input, p))
-    assert renamed.state == relabel_server(plain.state, p)
+    renamed = s.CLUSTER.step(permute_server(state, p), renamed_input(input, p))
+    assert renamed.state == permute_server(plain.state, p)
     assert Counter(renamed.outputs) == Counter(renamed_output(output, p) for output in plain.outputs)
 
 
 @given(s.servers(), s.disks, PERMUTATIONS)
 def test_renaming_back_gives_the_same(state: ServerState, disk: DurableState, p: tuple[int, ...]) -> None:
     back = tuple(p.index(i) for i in range(len(p)))
-    assert relabel_server(relabel_server(state, p), back) == state
-    assert relabel_disk(relabel_disk(disk, p), back) == disk
+    assert permute_server(permute_server(state, p), back) == state
+    assert permute_disk(permute_disk(disk, p), back) == disk
 
 
 @given(s.servers_and_inputs())

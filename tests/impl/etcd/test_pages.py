@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import pkgutil
 import re
 import subprocess
 import sys
@@ -190,7 +191,7 @@ def test_messages_are_the_same_when_written_as_json_and_read(message: rpc.Member
 BESIDE_OURS = """
 from google.protobuf import descriptor_pb2, descriptor_pool
 from google.protobuf.message_factory import GetMessageClass
-from raftimpl.etcd import mvcc_pb2, rpc_pb2
+from raftimpl.etcd.proto import mvcc_pb2, rpc_pb2
 
 file = descriptor_pb2.FileDescriptorProto(name="rpc.proto", package="etcdserverpb", syntax="proto3")
 other = file.message_type.add(name="PutRequest")
@@ -260,14 +261,13 @@ def test_every_service_of_the_proto_file_is_there() -> None:
     run(scenario)
 
 
-ETCD = ROOT / "impl/raftimpl/etcd/proto"
+ETCD = ROOT / "impl/raftimpl/etcd"
 
 
 def test_importing_the_api_needs_no_client_library() -> None:
     """The server's own dependencies are enough."""
-    modules = [path.stem for path in ETCD.glob("*.py")]
-    for module in modules:
-        import_module(f"raftimpl.etcd.{module}")
-    source = "".join(path.read_text() for path in ETCD.glob("*.py"))
+    for module in pkgutil.walk_packages([str(ETCD)], "raftimpl.etcd."):
+        import_module(module.name)
+    source = "".join(path.read_text() for path in ETCD.rglob("*.py"))
     assert "import grpc\n" not in source
     assert "prometheus_client" in sys.modules

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.model import ModelError
+from raftproof.errors import ModelError
 from raftproof.prove import prove_raft
 from raftspec.logic import TRUE, Action, Claim, Definition, Derivation, Lemma, Specification, any_of, for_all, implies
 from raftspec.logic.well_formed import action_faults, faults

@@ -170,7 +170,7 @@ def put(values: tuple[int, ...], position: int, value: int) -> tuple[int, ...]:
     return (*values[:position], value, *values[position + 1 :])
 
 
-def relabel(value: Any, permutation: tuple[int, ...]) -> Any:
+def permute(value: Any, permutation: tuple[int, ...]) -> Any:
     if isinstance(value, Server):
         return value._replace(
             id=permutation[value.id],
@@ -186,4 +186,4 @@ def relabel(value: Any, permutation: tuple[int, ...]) -> Any:
 
 def monoraft(servers: int = 3, max_term: int = 2, max_log: int = 1, restarts: bool = False) -> System:
     process = MonoRaft(servers, max_term, max_log, restarts)
-    return System([process] * servers, Network.LOSSY_DUPLICATING, relabel=relabel)
+    return System([process] * servers, Network.DUPLICATING, permute=permute)

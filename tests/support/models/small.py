@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from raftproof import Property, Result, Simulation, System, explore, simulate
+from raftproof import Property, Result, Simulation, System, check, simulate
 from raftproof.engine import MODES
 
 every_mode = pytest.mark.parametrize("mode", MODES)
@@ -44,7 +44,7 @@ class Observer:
 def run(engine: Any, system: System, properties: Sequence[Property] = ()) -> Result | Simulation:
     if engine == "simulate":
         return simulate(system, properties, seed=1, steps=30, walks=30)
-    return explore(replace(system, summarize=system.summarize or (lambda _, state: state)), properties, mode=engine)
+    return check(replace(system, summarize=system.summarize or (lambda _, state: state)), properties, mode=engine)
 
 
 def is_violated(engine: Any, system: System, properties: Sequence[Property] = ()) -> bool:

@@ -103,7 +103,7 @@ class NoticingBudget(NoticingScenario):
         return FORBID if uses >= self.budget.uses else (uses + 1, deliveries, who)
 
 
-def relabel(value: Any, permutation: tuple[int, ...]) -> Any:
+def permute(value: Any, permutation: tuple[int, ...]) -> Any:
     match value:
         case Local(pid, at):
             return Local(permutation[pid], at)
@@ -133,12 +133,12 @@ tables = st.fixed_dictionaries(
 
 
 @st.composite
-def systems(draw: st.DrawFn, network: Network = Network.LOSSY_DUPLICATING) -> System:
+def systems(draw: st.DrawFn, network: Network = Network.DUPLICATING) -> System:
     processes = draw(st.sampled_from([3, 2, 3, 2, 1]))
     budget = st.builds(draw(st.sampled_from([Budget, NoticingBudget])), st.integers(0, 2), st.integers(0, 3))
     scenario = draw(st.none() | budget)
     process = TableProcess(draw(tables), processes, draw(rows).sends if draw(st.booleans()) else ())
-    return System([process] * processes, network, draw(st.booleans()), scenario, relabel)
+    return System([process] * processes, network, draw(st.booleans()), scenario, permute)
 
 
 @st.composite

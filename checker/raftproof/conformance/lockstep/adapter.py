@@ -16,9 +16,9 @@ from typing import Any
 import msgspec
 
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError, shown
-from raftproof.conformance.trace.network import UndecidedError
+from raftproof.conformance.trace.network import InconclusiveError
+from raftproof.errors import UsageError
 from raftproof.lines import MAX_LINE_BYTES
-from raftproof.model import ModelError
 
 STDERR_LINES, STDERR_LINE_BYTES = 20, 2_000
 """Number of last stderr lines in error messages, and maximum length of each."""
@@ -36,23 +36,23 @@ STDERR_TIMEOUT_S = 10.0
 
 
 class Adapter:
-    """An adapter process, started with `command`. `answer_seconds` is the timeout for one response.
+    """An adapter process, started with `command`. `timeout` is the timeout for one response.
 
     On Linux, time in which the adapter waits for a CPU does not count, so the result does not depend on other load.
     After an error the process is replaced at the next "begin".
     """
 
-    def __init__(self, command: str | Sequence[str], answer_seconds: float = RESPONSE_TIMEOUT_S) -> None:
+    def __init__(self, command: str | Sequence[str], timeout: float = RESPONSE_TIMEOUT_S) -> None:
         try:
             self._words = shlex.split(command) if isinstance(command, str) else list(command)
         except ValueError as error:
-            raise ModelError(f"invalid --peer {command!r}: {error}") from error
+            raise UsageError(f"invalid --adapter {command!r}: {error}") from error
         if not self._words:
-            raise ModelError("--peer is empty: expected the command that starts an adapter")
+            raise UsageError("--adapter is empty: expected the command that starts an adapter")
         self.name = shlex.join(self._words)
-        if not 0 < answer_seconds < MAX_RESPONSE_TIMEOUT_S:
-            raise ModelError(f"the seconds for an answer must be more than 0 and below 1,000,000, not {answer_seconds}")
-        self.answer_seconds = answer_seconds
+        if not 0 < timeout < MAX_RESPONSE_TIMEOUT_S:
+            raise UsageError(f"the timeout must be more than 0 and below 1,000,000, not {timeout}")
+        self.timeout = timeout
         self._start()
 
     def _start(self) -> None:
@@ -61,9 +61,9 @@ class Adapter:
         try:  # in its own session, so that its children can be killed too
             process = subprocess.Popen(self._words, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
         except FileNotFoundError as error:
-            raise ModelError(f"--peer: program {program!r} not found") from error
+            raise UsageError(f"--adapter: program {program!r} not found") from error
         except OSError as error:
-            raise ModelError(f"--peer: cannot start {program!r}: {error.strerror}") from error
+            raise UsageError(f"--adapter: cannot start {program!r}: {error.strerror}") from error
         assert process.stdin is not None
         assert process.stdout is not None
         assert process.stderr is not None
@@ -100,26 +100,26 @@ class Adapter:
     def _line(self, request: Mapping[str, Any]) -> bytes:
         """Send a request; return the line of its response.
 
-        Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later, UndecidedError
-        after a timeout, because a slow adapter is not wrong.
+        Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later,
+        InconclusiveError after a timeout, because a slow adapter is not wrong.
         """
         line = self._exchange(msgspec.json.encode(request) + b"\n")
         if line:
             return line
         if line is None:
-            problem = f"still runs but has not responded to {shown(request)} within {self.answer_seconds:g} s"
+            problem = f"still runs but has not responded to {shown(request)} within {self.timeout:g} s"
         else:
             problem = f"{self._end()} before its response to {shown(request)}"
         stderr = b"".join(self._complaints).decode(errors="replace").strip()
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
-            raise UndecidedError(text)
+            raise InconclusiveError(text)
         raise StoppedError(text) if self._has_responded else AdapterError(text)
 
     def _exchange(self, request: bytes) -> bytes | None:
         """Write a request, return the next line; b"" at the end of the output, None on timeout."""
         stdin, stdout = self._stdin.fileno(), self._stdout.fileno()
-        timeout = CpuTimeout(self._process.pid, self.answer_seconds)
+        timeout = CpuTimeout(self._process.pid, self.timeout)
         end = -1
         while end < 0 and len(self._unread) <= MAX_LINE_BYTES:
             readable, writable, _ = select.select([stdout], [stdin] if request else [], [], timeout.interval)

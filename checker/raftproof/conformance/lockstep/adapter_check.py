@@ -13,7 +13,7 @@ from raftproof.conformance.lockstep.message_pool import SentMessage
 from raftproof.conformance.lockstep.protocol import AdapterError, EventKind, LockstepEvent, Peer, StoppedError, ask_peer
 from raftproof.conformance.lockstep.run import LockstepRun, deliver_all, recovers
 from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
-from raftproof.conformance.trace.network import UndecidedError, UnknownStateError
+from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError
 from raftproof.judgement import Judgement, Rejection
 from raftproof.refinement.steps import AppendEntries, NetworkName, TraceStep
 
@@ -39,14 +39,14 @@ def expect(condition: object, otherwise: str, error: type[Exception] = WrongAnsw
 
 
 class ScriptedRun(LockstepRun):
-    """A run that raises WrongAnswerError for a rejected step, and UndecidedError for an unsupported request."""
+    """A run that raises WrongAnswerError for a rejected step, and InconclusiveError for an unsupported request."""
 
     def execute(self, event: LockstepEvent) -> bool:
         has_effect = super().execute(event)
         if found := self.rejection:
             raise WrongAnswerError(f"{found.event}: breaks {found.rule}: {found.reason}")
         if event.do in self.unsupported:
-            raise UndecidedError(f"{event.do} is not supported: {self.unsupported[event.do]}")
+            raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
         return has_effect
 
     def steps_of(self, do: EventKind, server: str, crash_after: int | None = None) -> list[TraceStep]:
@@ -57,7 +57,7 @@ class ScriptedRun(LockstepRun):
 
 @dataclass
 class Scripts:
-    """The scripts of the questions. They raise UndecidedError if they cannot reach the situation to ask about."""
+    """The scripts of the questions. They raise InconclusiveError if they cannot reach the situation to ask about."""
 
     peer: Peer
     network: NetworkName | None
@@ -76,7 +76,7 @@ class Scripts:
         try:
             run = self.committed()
         except FAILURES as error:
-            raise UndecidedError("it needs a cluster that commits an entry") from error
+            raise InconclusiveError("it needs a cluster that commits an entry") from error
         return run, run.leaders[0], [server for server in SERVERS if server != run.leaders[0]]
 
     def begin_again(self) -> None:
@@ -117,7 +117,7 @@ class Scripts:
     def truncation(self) -> None:
         run, leader, followers = self.working()
         proposal(run, leader)
-        expect(replaces_leader(run, leader, followers), "it needs a second leader", UndecidedError)
+        expect(replaces_leader(run, leader, followers), "it needs a second leader", InconclusiveError)
         expect(recovers(run), "the old leader does not commit the entries of the new one")
 
     def wrong_role(self) -> None:
@@ -126,7 +126,7 @@ class Scripts:
             run.steps_of("propose", followers[0])
             run.steps_of("heartbeat", followers[0])
             run.steps_of("timeout", leader)
-        except UndecidedError as error:
+        except InconclusiveError as error:
             expect(not run.unsupported, str(error))
             raise
 
@@ -134,7 +134,7 @@ class Scripts:
         run, leader, _ = self.working()
         expect(run.network == "any", f"the network is {run.network}", NotApplicableError)
         sent, _ = proposal(run, leader)
-        expect(run.execute(sent.delivery(run.next_number)), "the first delivery has no step", UndecidedError)
+        expect(run.execute(sent.delivery(run.next_number)), "the first delivery has no step", InconclusiveError)
         expect(run.execute(sent.delivery(run.next_number)), f"no step for the second delivery of {sent.message}")
 
     def volatile(self) -> None:
@@ -169,7 +169,7 @@ def proposal(run: ScriptedRun, leader: str) -> tuple[SentMessage, str | None]:
     for sent in run.messages.waiting:
         if isinstance(sent.message, AppendEntries) and sent.message.entries:
             return sent, sent.message.entries[-1].data
-    raise UndecidedError("the leader sends no entry after propose and heartbeat")
+    raise InconclusiveError("the leader sends no entry after propose and heartbeat")
 
 
 def replaces_leader(run: ScriptedRun, leader: str, followers: list[str]) -> bool:
@@ -263,19 +263,19 @@ class AdapterJudgement(Judgement):
 
     def _lines(self) -> Iterator[str]:
         passed = f"{self.checked} of {len(self.details)} questions passed"
-        yield f"{self.answer.upper()}: {self.subject}: {passed} ({self.seconds:.1f} s)"
+        yield f"{self.verdict.upper()}: {self.subject}: {passed} ({self.seconds:.1f} s)"
         yield from (f"  {question} {result}" for question, result in self.details.items())
 
 
 def check_adapter(peer: Peer, network: NetworkName | None = None, allow: Collection[str] = ()) -> Judgement:
-    """Ask all questions. The answer is reject if one fails, else undecided if one that applies could not be asked.
+    """Ask all questions. The answer is reject if one fails, else inconclusive if one that applies could not be asked.
 
     Raises AdapterError if the first response is invalid.
     """
     started, scripts = time.monotonic(), Scripts(peer, network, allow)
     try:
         scripts.begin()
-    except UndecidedError as error:  # each question would wait as long
+    except InconclusiveError as error:  # each question would wait as long
         why = f"{error}; does the adapter flush its output after each line?"
         return Judgement(peer.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
     results: dict[str, str] = {}
@@ -287,7 +287,7 @@ def check_adapter(peer: Peer, network: NetworkName | None = None, allow: Collect
         except FAILURES as error:
             results[text] = f"NO: {error}\n    advice: {advice}"
             rejection = rejection or Rejection(f"question {number}", text, "Adapter", str(error))
-        except UndecidedError as error:
+        except InconclusiveError as error:
             results[text], why = f"NOT ASKED: {error}", why or str(error)
         except NotApplicableError as error:
             results[text] = f"does not apply: {error}"

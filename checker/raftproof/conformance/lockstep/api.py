@@ -26,11 +26,11 @@ from raftproof.conformance.lockstep.schedules import (
     write_schedule,
 )
 from raftproof.conformance.trace.conditions import CONDITIONS, allowed_conditions
-from raftproof.conformance.trace.network import UndecidedError, UnknownStateError
+from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError
 from raftproof.conformance.trace.validator import StepJudge
 from raftproof.engine.simulation.walks import seed_of_walk
+from raftproof.errors import UsageError
 from raftproof.judgement import Difference, Judgement, Rejection
-from raftproof.model import ModelError
 from raftproof.refinement.steps import NetworkName
 
 STEPS_OF_A_RUN = 400
@@ -78,12 +78,12 @@ class LockstepPlan:
     def __post_init__(self) -> None:
         allowed_conditions(self.allow)
         if not 1 <= self.servers <= MAX_SERVERS:
-            raise ModelError(f"servers must be from 1 to {MAX_SERVERS}, not {self.servers}")
+            raise UsageError(f"servers must be from 1 to {MAX_SERVERS}, not {self.servers}")
         for name, value in (("steps", self.steps), ("seed", self.seed + 1), ("runs", self.number_of_runs)):
             if value < 1:
-                raise ModelError(f"{name} is too small: {getattr(self, name)}")
+                raise UsageError(f"{name} is too small: {getattr(self, name)}")
         if self.number_of_runs > self.steps:
-            raise ModelError(f"{self.number_of_runs} runs need at least as many steps, not {self.steps}")
+            raise UsageError(f"{self.number_of_runs} runs need at least as many steps, not {self.steps}")
 
     @property
     def number_of_runs(self) -> int:
@@ -95,7 +95,7 @@ class LockstepPlan:
         return lambda: self.max_seconds is not None and time.monotonic() - started > self.max_seconds
 
     def begin(self, peer: Peer, seed: int) -> LockstepRun:
-        """Begin a run. Raises UndecidedError if the peer does not respond."""
+        """Begin a run. Raises InconclusiveError if the peer does not respond."""
         names = [str(number) for number in range(1, self.servers + self.spares + 1)]
         spares = names[self.servers :]
         return LockstepRun(peer, names, seed, self.network, spares=spares, allow=self.allow, strict=self.strict)
@@ -162,7 +162,7 @@ def judge_lockstep(
     runs: int | None = None,
     network: NetworkName | None = None,
     max_seconds: float | None = None,
-    answer_seconds: float = RESPONSE_TIMEOUT_S,
+    timeout: float = RESPONSE_TIMEOUT_S,
     save: Path | None = None,
     progress: ProgressCallback | None = None,
     allow: Collection[str] = (),
@@ -171,15 +171,15 @@ def judge_lockstep(
 ) -> Judgement:
     """Send `steps` requests to a peer and judge each of its steps. The same seed gives the same requests.
 
-    `command` starts the peer's adapter (docs/guides/lockstep.md); `answer_seconds` is the timeout for one response.
+    `command` starts the peer's adapter (docs/guides/lockstep.md); `timeout` is the timeout for one response.
     `save` is a file for the shortest schedule that breaks the same promise, or leads to the first difference. `allow`
     and `strict` are those of `judge_trace`. With `spares`, the members change, and this number of servers can join.
     `progress` is called with the number of requests and the seconds. Raises AdapterError for an adapter that breaks the
-    protocol, ModelError for invalid arguments.
+    protocol, UsageError for invalid arguments.
     """
     allowed = tuple(allowed_conditions(allow))
     plan = LockstepPlan(servers, steps, seed, runs, network, max_seconds, allow=allowed, strict=strict, spares=spares)
-    with closing(Adapter(command, answer_seconds)) as peer:
+    with closing(Adapter(command, timeout)) as peer:
         return judge_peer(peer, plan, save, progress)
 
 
@@ -193,7 +193,7 @@ def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = No
         seed, requests = seed_of_walk(plan.seed, number), plan.steps // runs + (number < plan.steps % runs)
         try:
             outcome.last = run = plan.begin(peer, seed)
-        except UndecidedError as error:
+        except InconclusiveError as error:
             outcome.why = str(error)
             break
         outcome.runs += 1
@@ -202,7 +202,7 @@ def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = No
             run.figures["recoveries"] += recovered is True
             if recovered is False:
                 outcome.unrecovered.append(outcome.runs)
-        except UndecidedError as error:
+        except InconclusiveError as error:
             is_answered = isinstance(error, UnknownStateError) and differs(run.judge.differences)
             if not is_answered:
                 outcome.why = str(error)
@@ -308,7 +308,7 @@ class HarmSearch:
     def broken_run(self, is_over: Callable[[], bool]) -> LockstepRun | None:
         """Continue the shortest runs at random; return the first one that is rejected."""
         for number, start in zip(range(self._plan.steps // CONTINUATION), cycle(self._shortest.values())):
-            with suppress(UndecidedError):  # neither confirms nor refutes a violation
+            with suppress(InconclusiveError):  # neither confirms nor refutes a violation
                 run = replay(partial(self._plan.begin, self._peer, start.seed), start.events)
                 self._continue(run, seed_of_walk(self._plan.seed, number), is_over)
                 if run.rejection is not None:
@@ -369,7 +369,7 @@ def saved_schedule(run: LockstepRun, peer: Peer, save: Path | None, effect: str)
     details = schedule_in_words(run, effect)
     if save:
         write_schedule(schedule_of(run), save)
-        command = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--peer", peer.name])
+        command = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", peer.name])
         details["saved"] = f"{save}; to run it again: {command}"
     return details
 
@@ -387,13 +387,13 @@ def replay_lockstep(
     command: str | Sequence[str],
     file: Path,
     *,
-    answer_seconds: float = RESPONSE_TIMEOUT_S,
+    timeout: float = RESPONSE_TIMEOUT_S,
     allow: Collection[str] = (),
     strict: bool = False,
 ) -> Judgement:
     """Repeat a saved schedule, on the same peer or on another."""
     allow = allowed_conditions(allow)
-    with closing(Adapter(command, answer_seconds)) as peer:
+    with closing(Adapter(command, timeout)) as peer:
         return replay_peer(peer, read_schedule(file), str(file), allow, strict)
 
 
@@ -402,7 +402,7 @@ def replay_peer(
 ) -> Judgement:
     """Repeat the events of a schedule, without those that are not possible.
 
-    The answer is undecided if the peer does not respond, or if no rule is broken but some events were not possible.
+    The answer is inconclusive if the peer does not respond, or if no rule is broken but some events were not possible.
     """
     started = time.monotonic()
     begin = partial(
@@ -417,7 +417,7 @@ def replay_peer(
     )
     try:
         run = replay(begin, schedule.events)
-    except UndecidedError as error:
+    except InconclusiveError as error:
         return Judgement(f"{peer.name}, {name} repeated", 0, "steps", StepJudge.against, why=str(error))
     impossible, why = len(schedule.events) - len(run.events), ""
     if impossible and run.rejection is None and not differs(run.judge.differences):

@@ -5,7 +5,7 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
-from raftproof.model import ModelError
+from raftproof.errors import RaftproofError
 from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
 
 EventKind = Literal["timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart"]
@@ -63,7 +63,7 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     can: tuple[Literal["crash_after"], ...] = ()
 
 
-class AdapterError(ModelError):
+class AdapterError(RaftproofError):
     """Raised when an adapter breaks the protocol. This says nothing about the implementation behind it."""
 
 
@@ -79,7 +79,7 @@ class Peer(Protocol):
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values.
 
-        Raises StoppedError, AdapterError, and UndecidedError after a timeout: the peer may be slow or blocked.
+        Raises StoppedError, AdapterError, and InconclusiveError after a timeout: the peer may be slow or blocked.
         """
 
 

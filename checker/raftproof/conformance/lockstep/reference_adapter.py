@@ -12,7 +12,7 @@ from typing import Any
 from raftimpl import trace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
-from raftproof.model import ModelError
+from raftproof.errors import RaftproofError
 from raftproof.raft.mutants import MUTANTS
 from raftproof.raft.rules import variant_name, variant_named, variant_text
 
@@ -106,7 +106,7 @@ def main() -> None:
     parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
     try:
         name = variant_name(**vars(parser.parse_args()))
-    except ModelError as error:
+    except RaftproofError as error:
         parser.error(str(error))
     peer = ReferencePeer(variant_named(name), f"raftimpl{variant_text(name)}")
     for line in sys.stdin:

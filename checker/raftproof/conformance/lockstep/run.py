@@ -120,7 +120,7 @@ class LockstepRun:
     def execute(self, event: LockstepEvent) -> bool:
         """Execute an event; return whether it was possible and had an effect.
 
-        Raises AdapterError for an invalid response, UndecidedError if the judge cannot continue.
+        Raises AdapterError for an invalid response, InconclusiveError if the judge cannot continue.
         """
         self.requests += 1
         sent = self.messages.find(event) if event.do == "deliver" else None
@@ -155,7 +155,7 @@ class LockstepRun:
             failure = str(error)
         if failure is not None:
             where, before = f"step {self.judge.checked + 1:,}", self.states[event.server].described()
-            self.rejection = Rejection(where, self.descriptions[event.number], "No Stop", failure, before)
+            self.rejection = Rejection(where, self.descriptions[event.number], "No Panic", failure, before)
         elif response.unsupported is not None:
             self.unsupported[event.do] = response.unsupported
             self.events.pop()

@@ -8,11 +8,10 @@ import msgspec
 
 from raftproof.conformance.lockstep.protocol import AdapterError, LockstepEvent
 from raftproof.conformance.lockstep.run import LockstepRun
-from raftproof.conformance.trace.network import UndecidedError
+from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.engine.shrinking import shrink
+from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file
-from raftproof.judgement import UnreadableError
-from raftproof.model import ModelError
 from raftproof.refinement.steps import NetworkName, TraceHeader, TraceStep
 
 FORMAT = "raftproof/lockstep/1"
@@ -75,7 +74,7 @@ class ScheduleShrinker:
         self.requests += 1 + len(events)
         try:
             run = replay(self._begin, events)
-        except (AdapterError, UndecidedError):  # neither confirms nor refutes the violation
+        except (AdapterError, InconclusiveError):  # neither confirms nor refutes the violation
             return None
         return run if run.rejection is not None and run.rejection.rule == self._rule else None
 
@@ -119,21 +118,21 @@ def write_schedule(saved: SavedSchedule, path: Path) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         path.write_bytes(msgspec.json.format(msgspec.json.encode(saved), indent=1) + b"\n")
     except OSError as error:
-        raise ModelError(f"cannot write {path}: {error.strerror}") from error
+        raise UsageError(f"cannot write {path}: {error.strerror}") from error
 
 
 def read_schedule(path: Path) -> SavedSchedule:
-    """Read a file. Raises ModelError if it cannot be read or is invalid."""
+    """Read a file. Raises UsageError if it cannot be read or is invalid."""
     try:
         saved = msgspec.json.decode(read_file(path), type=SavedSchedule)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise UnreadableError(str(path), 0, f"invalid lockstep schedule: {error}") from error
+        raise FormatError(str(path), 0, f"invalid lockstep schedule: {error}") from error
     if saved.format != FORMAT:
-        raise UnreadableError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
+        raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
     known = (*saved.servers, *saved.spares, None)
     for event in saved.events:
         for name in (event.server, event.sender, event.member):
             if name not in known:
                 text = f"event {event.number} names server {name!r}, which is not in `servers`"
-                raise UnreadableError(str(path), 0, text)
+                raise FormatError(str(path), 0, text)
     return saved

@@ -6,11 +6,11 @@ from pathlib import Path
 from typing import Literal, get_args
 
 from raftproof.conformance.trace.etcd.validator import EtcdJudge
-from raftproof.conformance.trace.network import UndecidedError
+from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.conformance.trace.validator import StepJudge, read_header
-from raftproof.judgement import Judgement, UnreadableError
+from raftproof.errors import FormatError, UsageError
+from raftproof.judgement import Judgement
 from raftproof.lines import open_lines
-from raftproof.model import ModelError
 from raftproof.refinement.steps import NetworkName
 
 FormatName = Literal["raftproof", "etcd"]
@@ -39,10 +39,10 @@ def judge_trace(
     `strict`, and always in the format etcd.
     `observe` is called after each line, with the judge and the line.
     `progress` is called with the number of events and the seconds. The time is linear in the number of events, memory
-    is bounded. Raises UnreadableError, with the line, for an invalid trace.
+    is bounded. Raises FormatError, with the line, for an invalid trace.
     """
     if format == "etcd" and allow:
-        raise ModelError("the format etcd does not support --allow")
+        raise UsageError("the format etcd does not support --allow")
     started = time.monotonic()
     rejection, why = None, ""
     with open_lines(str(file)) as lines:
@@ -60,10 +60,10 @@ def judge_trace(
                     break
                 if progress and lines.number % PROGRESS_EVERY == 0:
                     progress(judge.checked, time.monotonic() - started)
-        except UndecidedError as undecided:
-            why = f"{undecided} (line {lines.number})"
+        except InconclusiveError as inconclusive:
+            why = f"{inconclusive} (line {lines.number})"
     if not (rejection or why or judge.checked):
-        raise UnreadableError(lines.name, 0, f"the trace has no {judge.unit}")
+        raise FormatError(lines.name, 0, f"the trace has no {judge.unit}")
     return Judgement(
         lines.name,
         judge.checked,

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 from difflib import get_close_matches
 from typing import NamedTuple
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.refinement.actions import ACTIONS, CHANGED_BY, RULE_OF, Refused
 
 
@@ -144,7 +144,7 @@ def condition_of(refusal: Refused) -> Condition:
 def allowed_conditions(names: Collection[str]) -> frozenset[str]:
     """Return the names of the conditions that `--allow` waives. An action stands for its harmless conditions.
 
-    Raises ModelError for an unknown name.
+    Raises UsageError for an unknown name.
     """
     allowed: set[str] = set()
     for name in [names] if isinstance(names, str) else names:
@@ -154,5 +154,5 @@ def allowed_conditions(names: Collection[str]) -> frozenset[str]:
             allowed.update(HARMLESS.get(name, ()))
         else:
             (example,) = get_close_matches(name, [*CONDITIONS, *ACTIONS], 1) or ["campaign-as-learner"]
-            raise ModelError(f"invalid --allow {name!r}: expected a condition or an action, such as {example}")
+            raise UsageError(f"invalid --allow {name!r}: expected a condition or an action, such as {example}")
     return frozenset(allowed)

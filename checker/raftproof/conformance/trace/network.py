@@ -13,11 +13,11 @@ MAX_REMEMBERED = 200_000
 Link = tuple[str, str]
 
 
-class UndecidedError(Exception):
+class InconclusiveError(Exception):
     """Raised when the trace has too little information, or more than can be remembered; the text says which."""
 
 
-class UnknownStateError(UndecidedError):
+class UnknownStateError(InconclusiveError):
     """Raised when a server has differed from the specification, and its state is not known any more."""
 
 
@@ -39,7 +39,7 @@ class Unreliable:
             self._has_forgotten = True
 
     def receive(self, link: Link, message: Hashable) -> Any:
-        """Return the content of a message that arrives. Raises Refused, or UndecidedError if it may be forgotten."""
+        """Return the content of a message that arrives. Raises Refused, or InconclusiveError if it may be forgotten."""
         if message not in self._sent:
             raise self._not_sent()
         return self._sent[message]
@@ -50,7 +50,7 @@ class Unreliable:
 
     def _not_sent(self) -> Exception:
         if self._has_forgotten:
-            return UndecidedError(
+            return InconclusiveError(
                 f"a received message is not among the last {self._max_remembered:,} sent ones; it may be older"
             )
         return Refused("Network", "the sender has sent no such message, or it has already arrived")

@@ -6,7 +6,7 @@ They do not depend on the actions of the specification. So they also find harm a
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
 
-from raftproof.conformance.trace.network import MAX_REMEMBERED, UndecidedError
+from raftproof.conformance.trace.network import MAX_REMEMBERED, InconclusiveError
 from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Refused
 from raftproof.refinement.log import Log
@@ -168,7 +168,7 @@ class SafetyProperties:
     def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
         """Check that the entries after an index have the same content wherever their index and term appear.
 
-        Raises Refused if one does not, UndecidedError if its data may be forgotten.
+        Raises Refused if one does not, InconclusiveError if its data may be forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
             self._check_members(index, entry)
@@ -176,7 +176,7 @@ class SafetyProperties:
                 continue
             place = (index, entry.term)
             if place not in self._data and index <= self._highest_forgotten:
-                raise UndecidedError(
+                raise InconclusiveError(
                     f"entry {index} is unknown, or was forgotten after {MAX_REMEMBERED:,} other entries"
                 )
             known = self._data.setdefault(place, entry.data)

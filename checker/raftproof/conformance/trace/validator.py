@@ -13,12 +13,12 @@ import msgspec
 from msgspec.structs import replace
 
 from raftproof.conformance.trace.conditions import allowed_conditions, condition_of
-from raftproof.conformance.trace.network import NETWORKS, UndecidedError, Unreliable
+from raftproof.conformance.trace.network import NETWORKS, InconclusiveError, Unreliable
 from raftproof.conformance.trace.observed import ObservedStep
 from raftproof.conformance.trace.properties import SafetyProperties, check_installed
-from raftproof.judgement import Difference, Rejection, UnreadableError
+from raftproof.errors import FormatError, RaftproofError
+from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
-from raftproof.model import ModelError
 from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
 from raftproof.refinement.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
@@ -30,7 +30,7 @@ HEADER, STEP = msgspec.json.Decoder(msg.TraceHeader), msgspec.json.Decoder(msg.T
 NO_MEMBERS = msg.TraceConfiguration()
 
 
-class MalformedStepError(ModelError):
+class MalformedStepError(RaftproofError):
     """Raised for a step that contradicts itself: an error of the recording, not of the implementation."""
 
 
@@ -39,7 +39,7 @@ class StepJudge:
 
     A false condition does not end the judgement: the rest of the step is judged, and the next steps begin at the
     reported state. `differences` has the false conditions by name. If `strict`, the first one that is not in `allow` is
-    rejected. Raises ModelError for an unknown name in `allow`.
+    rejected. Raises UsageError for an unknown name in `allow`.
     """
 
     unit = "steps"
@@ -93,7 +93,7 @@ class StepJudge:
         return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
 
     def line(self, lines: Lines, text: str) -> Rejection | None:
-        """Judge the step in a line. Raises UnreadableError if it is invalid."""
+        """Judge the step in a line. Raises FormatError if it is invalid."""
         self._line = lines.number
         try:
             return self.step(STEP.decode(text))
@@ -101,7 +101,7 @@ class StepJudge:
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
 
     def step(self, step: msg.TraceStep) -> Rejection | None:
-        """Judge a step; return a rejection or None. Raises UndecidedError. Do not call it again after a rejection."""
+        """Judge a step; return a rejection or None. Raises InconclusiveError. Do not call it after a rejection."""
         try:
             self._judge(step, self._servers.get(step.server))
         except Refused as refusal:
@@ -185,7 +185,7 @@ class StepJudge:
         return content
 
     def _require_fields(self, step: msg.TraceStep, before: Server | None) -> None:
-        """Raise MalformedStepError if a step contradicts itself, UndecidedError if the trace begins too late."""
+        """Raise MalformedStepError if a step contradicts itself, InconclusiveError if the trace begins too late."""
         for server in (step.server, *(message.to for message in step.sends)):
             self._actions.add_server(server)
         if (step.event == "receive") != (step.message is not None):
@@ -200,7 +200,7 @@ class StepJudge:
         if before is None and step.event != "start":
             raise MalformedStepError('the first event of a server must be "start"')
         if before is None and (step.state.term or step.state.last):
-            raise UndecidedError(f"server {step.server} does not start with an empty log in term 0")
+            raise InconclusiveError(f"server {step.server} does not start with an empty log in term 0")
 
     def _log_after(self, log: Log, step: msg.TraceStep, content: Content) -> Log:
         """Return the reported log. A step that installs a snapshot need not contain its entries."""
@@ -236,10 +236,10 @@ class StepJudge:
 
 
 def read_header(lines: Lines) -> msg.TraceHeader:
-    """Read the first line of a trace. Raises UnreadableError if it is missing or invalid."""
+    """Read the first line of a trace. Raises FormatError if it is missing or invalid."""
     text = next(iter(lines), None)
     if text is None:
-        raise UnreadableError(lines.name, 0, "the trace has no steps")
+        raise FormatError(lines.name, 0, "the trace has no steps")
     try:
         header = HEADER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:

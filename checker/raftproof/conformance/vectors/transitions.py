@@ -6,8 +6,10 @@ from typing import Any, NamedTuple
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState, ServerState, Value, durable
-from raftproof.engine import Progress, explore
-from raftproof.model import ModelError, Step, always_step
+from raftproof.budget import Progress
+from raftproof.engine import check
+from raftproof.errors import UsageError
+from raftproof.model import Step, always_step
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import Announcement, Crash, Node, core_input, disk_after
 from raftproof.raft.system import raft_system
@@ -34,20 +36,20 @@ class Transition(NamedTuple):
 def transitions(bounds: Bounds, progress: Callable[[Progress], None] | None = None) -> list[Transition]:
     """Return the steps of all servers within the bounds.
 
-    Of steps that differ only in the names of servers, some may be missing. Raises ModelError if the exploration is
+    Of steps that differ only in the names of servers, some may be missing. Raises UsageError if the exploration is
     limited.
     """
     if bounds.torn_steps:
-        raise ModelError("vectors do not support crashes within steps: leave out this option")
+        raise UsageError("vectors do not support crashes within steps: leave out this option")
     taken: dict[tuple[Node, Any], None] = {}
 
     def note(before: Node, input: Any, _: Step) -> bool:
         taken.setdefault((before, input))
         return True
 
-    result = explore(raft_system(bounds), [always_step("Noted", note, symmetric=True)], progress=progress)
+    result = check(raft_system(bounds), [always_step("Noted", note, symmetric=True)], progress=progress)
     if result.verdict != "holds":
-        raise ModelError(f"the exploration did not end ({result.limit}); choose smaller bounds")
+        raise UsageError(f"the exploration did not end ({result.limit}); choose smaller bounds")
     raft = bounds.raft()
     return [transition(raft, node, input) for node, input in taken if not isinstance(input, Announcement)]
 

@@ -15,7 +15,8 @@ from msgspec import Struct, structs
 from raftproof.engine.audit.variables import Change, Variables
 from raftproof.engine.semantics import Semantics, describe, execute_inputs, execute_start, execute_step, ghost_after
 from raftproof.engine.symmetry import comparable
-from raftproof.model import ModelError, Step, Value
+from raftproof.errors import ModelError
+from raftproof.model import Step, Value
 
 MIN_CALLS = 1_000
 """Repeat calls of small models up to this total, so that random results rarely agree."""

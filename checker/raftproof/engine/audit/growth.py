@@ -34,7 +34,7 @@ class GrowthDetector:
 
         `fullest` returns the path to a state of this level with the most messages.
         """
-        if self.warning or self._semantics.system.network is Network.LOSSY_DUPLICATING:
+        if self.warning or self._semantics.system.network is Network.DUPLICATING:
             return
         has_grown = states > FACTOR * self._states + MIN_STATES or depth > 2 * self._depth + MIN_LEVELS
         self._suspicions = self._suspicions + has_grown if combinations == self._combinations else 0

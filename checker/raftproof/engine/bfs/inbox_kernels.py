@@ -1,8 +1,8 @@
 """The messages in flight to one process, as lists of numbers; equal lists share a number.
 
-- set (LOSSY_DUPLICATING): in increasing order, without repetitions.
+- set (DUPLICATING): in increasing order, without repetitions.
 - multiset (UNORDERED): in increasing order, with repetitions.
-- queues (ORDERED): by sender, then in the order of sending.
+- queues (FIFO): by sender, then in the order of sending.
 
 So every kind of network adds a message by one insertion, and removes it by one deletion. A map caches the results of
 all operations, so that exploration only looks them up.

@@ -10,7 +10,8 @@ from raftproof.engine.monitor import Evaluator
 from raftproof.engine.result import GlobalState
 from raftproof.engine.shrinking import counterexample, trapped
 from raftproof.engine.tables.columns import Array
-from raftproof.model import ModelError, Network
+from raftproof.errors import ModelError
+from raftproof.model import Network
 
 BYTES_WHILE_SORTED = 24
 """Bytes per transition while sorting: source and target, both twice, and the order."""
@@ -36,7 +37,7 @@ def check_recoverable(search: ExactSearch) -> None:
     if not search.visited_all or not search.monitor.recoverable:
         return
     network = search.semantics.system.network
-    loses_all = network is Network.LOSSY_DUPLICATING
+    loses_all = network is Network.DUPLICATING
     future = search.after_loss() if loses_all else search
     incoming = incoming_transitions(future) if future.limit is None else None
     if incoming is None:
@@ -69,7 +70,7 @@ def recovers(future: ExactSearch, marked: Array) -> Array:
 
 def incoming_transitions(search: ExactSearch) -> Incoming | None:
     """Return all transitions by target, with states numbered by shard; None at a limit."""
-    search.watch.afford(BYTES_WHILE_SORTED * search.transitions)
+    search.budget.afford(BYTES_WHILE_SORTED * search.transitions)
     counts = [shard.states for shard in search.shards]
     offsets = np.concatenate([[0], np.cumsum(counts)])
     sources, targets = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
@@ -81,7 +82,7 @@ def incoming_transitions(search: ExactSearch) -> Incoming | None:
                 found = shard.find(output.rows[chosen], indexes[own])
                 sources.append((chunk.states[output.sources[chosen]] + offsets[chunk.shard]).astype(np.int32))
                 targets.append((found + offsets[own]).astype(np.int32))
-        search.limit = search.watch.limit_reached(search.states, search.transitions, search.depth, 0)
+        search.limit = search.budget.limit_reached(search.states, search.transitions, search.depth, 0)
         if search.limit is not None:
             return None
     target = np.concatenate(targets)
@@ -97,7 +98,7 @@ def has_goal(search: ExactSearch, evaluator: Evaluator, combination: Array) -> b
     values = {evaluator.is_true_somewhere(symmetry.state(state, names)) for names in symmetry.permutations}
     if len(values) > 1:
         raise ModelError(
-            f"the goal of {evaluator.property.name!r} tells the processes apart, but relabel declares them "
+            f"the goal of {evaluator.property.name!r} tells the processes apart, but permute declares them "
             "interchangeable: explore with symmetry=False"
         )
     return values.pop()

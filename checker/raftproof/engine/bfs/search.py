@@ -133,9 +133,9 @@ class ShardTables:
 
 
 KINDS = {
-    Network.LOSSY_DUPLICATING: inbox_kernels.SET,
+    Network.DUPLICATING: inbox_kernels.SET,
     Network.UNORDERED: inbox_kernels.MULTISET,
-    Network.ORDERED: inbox_kernels.QUEUES,
+    Network.FIFO: inbox_kernels.QUEUES,
 }
 
 
@@ -249,7 +249,7 @@ class ExactSearch(CompiledSearch):
         self._judged = 0
 
     def _forget_states(self) -> None:
-        self.shards = [ShardTables(self._processes, self.watch.afford) for _ in range(SHARDS)]
+        self.shards = [ShardTables(self._processes, self.budget.afford) for _ in range(SHARDS)]
         self.levels = [[0] * SHARDS]
         self.transitions = self.depth = 0
 
@@ -282,7 +282,7 @@ class ExactSearch(CompiledSearch):
                 self._expand_batch(batch)
                 if self.counterexample is None:
                     waiting_states = self.states - sum(self.levels[-1])
-                    self.limit = self.watch.limit_reached(self.states, self.transitions, self.depth, waiting_states)
+                    self.limit = self.budget.limit_reached(self.states, self.transitions, self.depth, waiting_states)
                 if self.limit is not None or self.counterexample is not None:
                     return
         self.visited_all = True

@@ -19,7 +19,8 @@ from raftproof.engine.tables.columns import Array, Column, ExactInterner, Intern
 from raftproof.engine.tables.kernels import AFTER, CLOSE, JUDGED, NOTICE, UNKNOWN
 from raftproof.engine.tables.row_kernels import WORD
 from raftproof.engine.tables.transitions import FORBIDDEN, Tables
-from raftproof.model import Deliver, Envelope, ModelError, NoticingScenario, Step, System, Value
+from raftproof.errors import ModelError
+from raftproof.model import Deliver, Envelope, NoticingScenario, Step, System, Value
 from raftproof.model.equality import is_identical
 
 

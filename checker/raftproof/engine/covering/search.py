@@ -22,7 +22,8 @@ from raftproof.engine.tables.kernels import Questions
 from raftproof.engine.tables.row_kernels import EMPTY, WORD, fill_slots
 from raftproof.engine.tables.search import CHUNKS, Chunk, CompiledSearch
 from raftproof.engine.tables.transitions import BrokenStepError
-from raftproof.model import ModelError, Network, Property, System, Value
+from raftproof.errors import UsageError
+from raftproof.model import Network, Property, System, Value
 
 CHUNK = 512
 """States per chunk."""
@@ -192,14 +193,14 @@ class CoveringSearch(CompiledSearch):
     # One round
 
     def _new_round(self) -> None:
-        self._shards = [Antichains(self._processes, self._words, self.watch.afford) for _ in range(SHARDS)]
+        self._shards = [Antichains(self._processes, self._words, self.budget.afford) for _ in range(SHARDS)]
         self._outputs = [self._new_output(CHUNK * 16) for _ in range(CHUNKS)]
         self._level = [0] * SHARDS
         self.transitions = self.depth = self.stuck = 0
 
     def _explore_round(self) -> None:
         """Explore everything once; in the first round, renew the guess as the search grows."""
-        self.rounds = self.watch.round = self.rounds + 1
+        self.rounds = self.budget.round = self.rounds + 1
         self._new_round()
         if self._relevance.is_stale():
             self._relevance.refresh(self._words)
@@ -214,7 +215,7 @@ class CoveringSearch(CompiledSearch):
             for batch in batches(frontier):
                 if self.limit is None:
                     unseen = sum(len(shard) - done for shard, done in zip(self._shards, self._level, strict=True))
-                    self.limit = self.watch.limit_reached(self.states, self.transitions, self.depth, unseen)
+                    self.limit = self.budget.limit_reached(self.states, self.transitions, self.depth, unseen)
                 if self.limit or self.counterexample:
                     return
                 self._expand_batch(batch)
@@ -300,7 +301,7 @@ class CoveringSearch(CompiledSearch):
 
     def _limit_replies(self, attempt: int) -> None:
         """Check the limits while processes answer each other with new messages, perhaps forever. Raises LimitError."""
-        self.watch.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
+        self.budget.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
         if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
             raise LimitError("messages still growing in one combination of process states: bound your resends")
 
@@ -407,10 +408,10 @@ def batches(frontier: list[tuple[int, int]]) -> Iterator[list[Chunk]]:
 
 
 def refuse_unless_valid(system: System, properties: Sequence[Property], mode: str) -> None:
-    if system.network is not Network.LOSSY_DUPLICATING:
-        raise ModelError(
+    if system.network is not Network.DUPLICATING:
+        raise UsageError(
             f'{mode} mode needs a network whose messages never go away, not {system.network.value}; use mode="exact"'
         )
     for checked in properties:
         if checked.kind.needs_all_states:
-            raise ModelError(f'{mode} mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="exact"')
+            raise UsageError(f'{mode} mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="exact"')

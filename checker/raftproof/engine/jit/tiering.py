@@ -15,7 +15,7 @@ from typing import Any
 
 import numpy as np
 
-from raftproof.budget import Watch
+from raftproof.budget import Budget
 from raftproof.engine.jit.kernel import IS_INTERPRETED, cache_folder
 from raftproof.model import Send, Step, System, recoverable
 
@@ -40,10 +40,10 @@ def interpreting(is_wanted: bool = True) -> Iterator[None]:
 
 
 class Compilation:
-    """Decides how the kernels of one search run. The time until they are compiled does not count for `watch`."""
+    """Decides how the kernels of one search run. The time until they are compiled does not count for `budget`."""
 
-    def __init__(self, mode: str, watch: Watch) -> None:
-        self._mode, self._watch = mode, watch
+    def __init__(self, mode: str, budget: Budget) -> None:
+        self._mode, self._budget = mode, budget
         self._way = os.environ.get("RAFTPROOF_KERNELS")
         self._compiler: subprocess.Popen[bytes] | None = None
         self._start = time.process_time()
@@ -53,12 +53,12 @@ class Compilation:
         """Enclose the search. If it ends first, the compiler is stopped; finished kernels stay in the cache."""
         is_slow = self._way not in ("compiled", "interpreted") and self._mode not in LOADED
         if is_slow:
-            self._watch.pause()
+            self._budget.pause()
         try:
             with interpreting(is_slow or self._way == "interpreted"):
                 yield
         finally:
-            self._watch.resume()
+            self._budget.resume()
             if self._compiler:
                 self._compiler.kill()
                 self._compiler.wait()
@@ -74,7 +74,7 @@ class Compilation:
         ):
             self._switch()
         elif not self._compiler and spent >= COMPILE_AFTER_S:
-            if not self._watch.note(ANNOUNCEMENT):
+            if not self._budget.note(ANNOUNCEMENT):
                 logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
             if folder:
                 self._start_compiler()
@@ -91,7 +91,7 @@ class Compilation:
     def _switch(self) -> None:
         LOADED.add(self._mode)
         IS_INTERPRETED.set(False)
-        self._watch.resume()
+        self._budget.resume()
 
 
 class Sample:
@@ -109,8 +109,8 @@ class Sample:
 
 def compile_mode(mode: Any) -> None:
     """Compile the kernels of a mode by using them, and record that in the cache."""
-    from raftproof.engine.checking import explore
+    from raftproof.engine.checking import check
 
     goals = [recoverable("End", lambda state: state == 12)] if mode == "exact" else []
-    if explore(System([Sample()]), goals, mode=mode).complete and (folder := cache_folder()):
+    if check(System([Sample()]), goals, mode=mode).complete and (folder := cache_folder()):
         (folder / f"{mode}.ready").touch()

@@ -17,13 +17,13 @@ from functools import cache, partial
 from itertools import permutations, product
 from typing import Any, NamedTuple
 
-from raftproof.budget import LimitError, Limits, Watch
+from raftproof.budget import Budget, LimitError, Limits, Progress
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.behaviour import MAX_CACHED
 from raftproof.engine.covering.search import refuse_unless_valid
 from raftproof.engine.jit.tiering import interpreting
 from raftproof.engine.monitor import Monitor
-from raftproof.engine.result import Counterexample, Progress
+from raftproof.engine.result import Counterexample
 from raftproof.engine.semantics import Semantics, describe
 from raftproof.engine.simulation.scheduler import Faults
 from raftproof.engine.simulation.walks import Walk
@@ -32,7 +32,8 @@ from raftproof.engine.tables.columns import Column, Interner
 from raftproof.engine.tables.evaluator import PropertyJudge
 from raftproof.engine.tables.kernels import DISABLED, NOTICE
 from raftproof.engine.tables.transitions import FORBIDDEN, BrokenStepError, Tables
-from raftproof.model import Deliver, Kind, ModelError, Property, System, Value
+from raftproof.errors import UsageError
+from raftproof.model import Deliver, Kind, Property, System, Value
 from raftproof.model.system import require_hashable
 
 Numbers = tuple[int, ...]
@@ -208,8 +209,8 @@ class MergingSearch:
     ) -> None:
         refuse_unless_valid(system, properties, "merging")
         if system.summarize is None:
-            raise ModelError('merging mode needs a system with a summarize function; or use mode="covering"')
-        self.semantics, self.limits, self.watch = Semantics(system), limits, Watch(limits, progress)
+            raise UsageError('merging mode needs a system with a summarize function; or use mode="covering"')
+        self.semantics, self.limits, self.budget = Semantics(system), limits, Budget(limits, progress)
         self.monitor, self._merged_monitor = Monitor(properties), Monitor(properties)
         self.symmetry = Symmetry(system, symmetry, self.monitor.steps_tell_names_apart)
         self.tables = Tables(self.semantics, self.symmetry, self._merged_monitor)
@@ -355,5 +356,5 @@ class MergingSearch:
         if self._ticks % WATCH_EVERY == 0:
             # A single merged state can grow without end, so its nodes count too.
             states = max(self.states, len(self.tables.nodes) // len(self.symmetry.permutations))
-            self.watch.require_within_limits(states, self.transitions, self.depth, len(self._grown))
+            self.budget.require_within_limits(states, self.transitions, self.depth, len(self._grown))
         self._ticks += 1

@@ -12,7 +12,8 @@ from typing import NamedTuple, TypeVar
 from raftproof.engine.behaviour import Kinds, Run, Taken
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import may_lose
-from raftproof.model import Deliver, Envelope, ModelError, Network, System, Value
+from raftproof.errors import UsageError
+from raftproof.model import Deliver, Envelope, Network, System, Value
 
 T = TypeVar("T")
 
@@ -33,7 +34,7 @@ class Faults:
     def __post_init__(self) -> None:
         for name in ("loss", "repeats", "partitions"):
             if not 0 <= getattr(self, name) <= 1:
-                raise ModelError(f"{name} is a chance, from 0 to 1, not {getattr(self, name)}")
+                raise UsageError(f"{name} is a chance, from 0 to 1, not {getattr(self, name)}")
 
 
 PARTS = (0.0, 0.03, 0.2, 1.0)
@@ -95,8 +96,8 @@ class Mail:
     def __init__(self, network: Network) -> None:
         self.waiting: list[Envelope] = []
         self.old: list[Envelope] = []
-        self._vanishes = network is not Network.LOSSY_DUPLICATING
-        self._in_order = network is Network.ORDERED
+        self._vanishes = network is not Network.DUPLICATING
+        self._in_order = network is Network.FIFO
 
     def send(self, envelopes: Sequence[Envelope], dice: Dice) -> None:
         self.waiting.extend(envelopes)
@@ -141,7 +142,7 @@ class Chooser:
         self._mail = Mail(system.network)
         self._mail.send(run.semantics.initial_messages, self._dice)
         self._loses_by_event = may_lose(system)
-        self._loses_in_silence = system.network is Network.LOSSY_DUPLICATING
+        self._loses_in_silence = system.network is Network.DUPLICATING
         self._group: list[bool] | None = None
         self._until = 0
         self._now = 0

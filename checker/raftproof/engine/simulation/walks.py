@@ -6,17 +6,19 @@ from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
-from raftproof.budget import Limits, Watch, peak_memory
+from raftproof.budget import Budget, Limits, Progress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.behaviour import MAX_CACHED, Run
 from raftproof.engine.monitor import Monitor, require_distinct_names
-from raftproof.engine.result import Counterexample, Event, GlobalState, Progress
+from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample, explained, shortened
 from raftproof.engine.simulation.scheduler import Chooser, Faults
-from raftproof.model import Kind, ModelError, Property, Step, System, Value
+from raftproof.errors import UsageError
+from raftproof.model import Kind, Property, Step, System, Value
 from raftproof.model.properties import RAISED
+from raftproof.verdict import Verdict
 
 WATCH_EVERY = 64
 
@@ -31,8 +33,6 @@ Measure = Callable[[GlobalState], Mapping[str, int]]
 Record = Callable[[int, Value, Value, Step], None]
 """Called for each step of a walk with the process, its state before, the input and step."""
 
-SimulationVerdict = Literal["not violated", "violated", "inconclusive"]
-
 
 class Figure(NamedTuple):
     """A figure over all walks: its sum, and its maximum in one walk."""
@@ -45,13 +45,13 @@ class Figure(NamedTuple):
 class SimulatedProperty:
     """Result for one property.
 
-    status: "violated" or "not violated" for an `always` property, "met" or "never met" for a `sometimes` property.
+    verdict: "violated" or "not violated" for an `always` property, "met" or "never met" for a `sometimes` property.
     `walks` is the number of walks that met it.
     """
 
     name: str
     kind: Kind
-    status: Literal["violated", "not violated", "met", "never met"]
+    verdict: Literal["violated", "not violated", "met", "never met"]
     source: str = ""
     walks: int = 0
 
@@ -69,7 +69,7 @@ class Simulation:
     - `found_after`: events of that walk; `counterexample`: the shortened walk, None after an early Ctrl-C.
     """
 
-    verdict: SimulationVerdict
+    verdict: Verdict
     seed: int
     steps_per_walk: int
     walks: int
@@ -120,21 +120,21 @@ def simulate(
       `frontier` the remaining walks.
     - `record`: called for each step of the first walk. `bounds`: copied to the result.
 
-    Raises ModelError for invalid arguments, and if it finds that the model is not deterministic. Ctrl-C ends the walks
+    Raises UsageError for invalid arguments, and if it finds that the model is not deterministic. Ctrl-C ends the walks
     with the verdict "inconclusive"; while a violation is being shortened, it returns the shortest one so far.
     """
     refuse_unless_valid(properties, seed, steps, walks)
     simulator = Simulator(system, properties, faults or Faults(), rates or {}, measure)
-    watch = Watch(Limits(max_seconds=max_seconds), progress)
+    budget = Budget(Limits(max_seconds=max_seconds), progress)
     try:
-        simulator.run(seed, steps, walks, watch, record)
+        simulator.run(seed, steps, walks, budget, record)
         simulator.verify_deterministic(MIN_CALLS)
     except KeyboardInterrupt:
         simulator.limit = INTERRUPTED
     except RuntimeError:  # the violation could not be reproduced
         simulator.verify_deterministic()
         raise
-    return simulator.result(seed, steps, watch.seconds, bounds or {})
+    return simulator.result(seed, steps, budget.seconds, bounds or {})
 
 
 def joined(earlier: Simulation, later: Simulation) -> Simulation:
@@ -153,7 +153,7 @@ def joined(earlier: Simulation, later: Simulation) -> Simulation:
         walk=later.walk and earlier.walks + later.walk,
         figures=figures,
         properties=tuple(
-            replace(p, status="met", walks=p.walks + met[p.name]) if met.get(p.name) else p for p in later.properties
+            replace(p, verdict="met", walks=p.walks + met[p.name]) if met.get(p.name) else p for p in later.properties
         ),
     )
 
@@ -161,11 +161,11 @@ def joined(earlier: Simulation, later: Simulation) -> Simulation:
 def refuse_unless_valid(properties: Sequence[Property], seed: int, steps: int, walks: int) -> None:
     for name, value, least in (("seed", seed, 0), ("steps", steps, 1), ("walks", walks, 1)):
         if type(value) is not int or value < least:
-            raise ModelError(f"{name} must be a whole number, at least {least}, not {value!r}")
+            raise UsageError(f"{name} must be a whole number, at least {least}, not {value!r}")
     require_distinct_names(properties)
     for checked in properties:
         if checked.kind.needs_all_states:
-            raise ModelError(f"random walks cannot decide {checked.name!r} ({checked.kind.value}); explore the system")
+            raise UsageError(f"random walks cannot decide {checked.name!r} ({checked.kind.value}); explore the system")
 
 
 def seed_of_walk(seed: int, number: int) -> int:
@@ -247,7 +247,7 @@ class Simulator:
         self.limit: str | None = None
         self.counterexample: Counterexample | None = None
 
-    def run(self, seed: int, steps: int, walks: int, watch: Watch, record: Record | None = None) -> None:
+    def run(self, seed: int, steps: int, walks: int, budget: Budget, record: Record | None = None) -> None:
         """Walk until all is done, a property is violated, or time is up; record the first walk."""
         while self._begun < walks and self.limit is None:
             walk_seed = seed_of_walk(seed, self._begun)
@@ -255,7 +255,7 @@ class Simulator:
             walk.record = record if self._begun == 0 else None
             self._begun += 1
             try:
-                self._go(walk, steps, walks - self._begun, watch)
+                self._go(walk, steps, walks - self._begun, budget)
             finally:
                 self._count(walk)
             if walk.broken is not None:
@@ -267,15 +267,15 @@ class Simulator:
                 return
 
     def verify_deterministic(self, max_calls: int | None = None) -> None:
-        """Repeat the cached calls, at most `max_calls` of each function. Raises ModelError."""
+        """Repeat the cached calls, at most `max_calls` of each function. Raises UsageError."""
         answers = remembered(self._semantics).first(max_calls)
         verify_deterministic(self._semantics, answers, self._variables)
 
-    def _go(self, walk: Walk, steps: int, to_come: int, watch: Watch) -> None:
+    def _go(self, walk: Walk, steps: int, to_come: int, budget: Budget) -> None:
         while len(walk.events) < steps and walk.broken is None and not walk.is_at_its_end:
             if len(walk.events) % WATCH_EVERY == 0:
                 so_far = self._steps + len(walk.events)
-                self.limit = watch.limit_reached(so_far, self._changes + walk.changes, len(walk.events), to_come)
+                self.limit = budget.limit_reached(so_far, self._changes + walk.changes, len(walk.events), to_come)
                 if self.limit is not None:
                     return
                 walk.monitor.forget(MAX_CACHED)
@@ -293,7 +293,7 @@ class Simulator:
 
     def result(self, seed: int, steps: int, seconds: float, bounds: dict[str, Any]) -> Simulation:
         found = self._walk if self._walk is not None and self._walk.broken is not None else None
-        verdict: SimulationVerdict = "not violated"
+        verdict: Verdict = "not violated"
         if found:
             verdict = "violated"
         elif self.limit == INTERRUPTED or not self._steps:
@@ -326,7 +326,9 @@ class Simulator:
                     checked.name, checked.kind, "met" if walks else "never met", checked.source, walks
                 )
             else:
-                status: Literal["violated", "not violated"] = "violated" if checked.name == violated else "not violated"
-                yield SimulatedProperty(checked.name, checked.kind, status, checked.source)
+                verdict: Literal["violated", "not violated"] = (
+                    "violated" if checked.name == violated else "not violated"
+                )
+                yield SimulatedProperty(checked.name, checked.kind, verdict, checked.source)
         if violated == RAISED:
             yield SimulatedProperty(RAISED, Kind.ALWAYS, "violated")

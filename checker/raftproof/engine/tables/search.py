@@ -10,13 +10,13 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 import numpy as np
 
-from raftproof.budget import Limits, Watch, available_cores
+from raftproof.budget import Budget, Limits, Progress, available_cores
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.jit.kernel import IS_INTERPRETED
 from raftproof.engine.jit.tiering import Compilation, interpreting
 from raftproof.engine.monitor import Monitor
-from raftproof.engine.result import Counterexample, Event, Progress
+from raftproof.engine.result import Counterexample, Event
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample, shortened
 from raftproof.engine.symmetry import Symmetry
@@ -159,7 +159,7 @@ class CompiledSearch:
         self.semantics = Semantics(system)
         self.monitor = Monitor(properties)
         self.symmetry = Symmetry(system, symmetry, self.monitor.steps_tell_names_apart)
-        self.limits, self.watch = limits, Watch(limits, progress)
+        self.limits, self.budget = limits, Budget(limits, progress)
         self.growth = GrowthDetector(self.semantics, limits)
         self.tables = Tables(self.semantics, self.symmetry, self.monitor)
         self.combinations = Combinations(self.symmetry, self.tables)
@@ -171,7 +171,7 @@ class CompiledSearch:
         self._judge = Judge(self.tables, self.monitor)
         self._threads = Threads(workers)
         self._outputs: list[Any] = []
-        self._compilation = Compilation(self.mode, self.watch)
+        self._compilation = Compilation(self.mode, self.budget)
         with interpreting():
             self._prepare(system)
 

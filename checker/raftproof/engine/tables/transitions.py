@@ -29,7 +29,8 @@ from raftproof.engine.tables.columns import (
 )
 from raftproof.engine.tables.kernels import JUDGE, OBSERVE, OPEN, REACT, Questions
 from raftproof.engine.tables.row_kernels import WORD
-from raftproof.model import Deliver, Envelope, ModelError, Network, NoticingScenario, Step, Value
+from raftproof.errors import ModelError
+from raftproof.model import Deliver, Envelope, Network, NoticingScenario, Step, Value
 from raftproof.model.properties import RAISED
 from raftproof.model.system import noticing
 
@@ -174,7 +175,7 @@ class Tables:
         if len(orbit) > 1 and rename(rename(value, permutations[1]), permutations[-1]) != rename(
             value, compose(permutations[-1], permutations[1])
         ):
-            raise ModelError(f"relabel does not permute: renaming {value!r} twice leads to something else")
+            raise ModelError(f"permute is not a permutation: renaming {value!r} twice leads to something else")
         chosen = {number: position for position, number in reversed(list(enumerate(orbit)))}
         for number in range(first, len(interner)):
             column.append([orbit[product] for product in self.symmetry.products(chosen[number])])
@@ -241,7 +242,7 @@ class Tables:
         _, sender, content = self.messages.values[message]
         step = self.step(node, Deliver(sender, content))
         has_result = step != kernels.DISABLED and step not in self._raising
-        if has_result and self.semantics.system.network is Network.LOSSY_DUPLICATING:
+        if has_result and self.semantics.system.network is Network.DUPLICATING:
             _, before, _, done = self.executed(step)
             if done.state == before and not done.sends and self.step_rows.array[step, kernels.NOTICE] < 0:
                 self._judge(step)

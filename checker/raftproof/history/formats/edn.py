@@ -13,8 +13,8 @@ from functools import lru_cache
 from io import BytesIO
 from typing import Any
 
+from raftproof.errors import FormatError
 from raftproof.history.values import Name, distinct, number_of, to_hashable
-from raftproof.judgement import UnreadableError
 from raftproof.lines import Lines
 
 TOKEN = re.compile(
@@ -57,7 +57,7 @@ class EdnReader:
     def items(self) -> Iterator[Any]:
         """Yield the values of the file. If it is a single vector or list, yield the values in it.
 
-        Raises UnreadableError, with the line, for invalid EDN.
+        Raises FormatError, with the line, for invalid EDN.
         """
         token, closing = self._next(0), ""
         if token is not None and token[0] == "open" and token[1] in "[(":
@@ -177,7 +177,7 @@ def edn_value(text: str) -> Hashable:
     """Parse a single value. Raises ValueError if the text is invalid or has several."""
     try:
         items = list(EdnReader(Lines("EDN", BytesIO(f"[[{text}\n]]".encode(errors="replace")))).items())
-    except UnreadableError as error:
+    except FormatError as error:
         raise ValueError(error.what) from error
     if len(items) != 1:
         raise ValueError("unexpected ]")

@@ -78,7 +78,7 @@ def shortened(text: str) -> str:
 
 
 def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a log of Jepsen. Raises UnreadableError, with the line, for an invalid event."""
+    """Yield the events of a log of Jepsen. Raises FormatError, with the line, for an invalid event."""
     history.assumptions.append("a failed cas found another value (with --format text, it only had no effect)")
     for line in filter(str.strip, lines):
         read = REGISTER_LINE.fullmatch(line)
@@ -110,7 +110,7 @@ def register_event(lines: Lines, process: int, kind: EventType, function: str, t
 def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of a history in EDN, and count others, such as those of Jepsen's nemesis.
 
-    Raises UnreadableError, with the line, for an invalid event.
+    Raises FormatError, with the line, for an invalid event.
     """
     reader = EdnReader(lines)
     return events_of(lines, history, ((reader.line, item) for item in reader.items()))
@@ -220,7 +220,7 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
 
 
 def indexed(lines: Lines, items: Iterable[tuple[int, Any]]) -> Iterator[tuple[int, Fields]]:
-    """Yield the fields of events with their lines. Raises UnreadableError if their :index goes back."""
+    """Yield the fields of events with their lines. Raises FormatError if their :index goes back."""
     latest = None
     for line, item in items:
         fields = fields_of(lines, line, item)

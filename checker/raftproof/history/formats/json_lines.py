@@ -60,7 +60,7 @@ EXACT = json.JSONDecoder(object_pairs_hook=json_object, parse_float=Decimal)
 
 
 def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events of a history, and set its initial value. Raises UnreadableError for an invalid event."""
+    """Yield the events of a history, and set its initial value. Raises FormatError for an invalid event."""
     latest = None
     for line in filter(str.strip, lines):
         try:

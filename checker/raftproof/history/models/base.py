@@ -90,7 +90,7 @@ class Model:
         return iter(())
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
-        """Return why a history without a violation is undecided: a store that loses all data could have it, too."""
+        """Return why a history without a violation is inconclusive: a store that loses all data could have it, too."""
         answered: list[Any] = [call for call in history.calls if call.completed is not None]
         ends = [call.completed for call in answered if self.observes(call)]
         if not ends:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from itertools import product, starmap
 from textwrap import wrap
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.export import contents
 from raftproof.prove.export.tla_notation import WIDTH, TlaNotation, is_set, sort_text
 from raftspec.logic import BOOLEAN, Action, Apply, Claim, Function, Sort, Specification, Variable
@@ -103,7 +103,7 @@ class Module:
 
     def __init__(self, specification: Specification, name: str) -> None:
         if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]*", name):
-            raise ModelError(f"{name!r} is not a valid name of a TLA+ module: expected letters, digits and _")
+            raise UsageError(f"{name!r} is not a valid name of a TLA+ module: expected letters, digits and _")
         self.specification, self.name = specification, name
         self.notation = TlaNotation()
         self.groups = [group for group in contents.groups(specification) if group.name != "constants"]

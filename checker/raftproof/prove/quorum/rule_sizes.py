@@ -6,7 +6,7 @@ from typing import Any
 
 import z3
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.prove.quorum.symbolic_int import Whole, whole
@@ -47,22 +47,22 @@ class Sizes:
 def sizes_of(rule: QuorumRule | None) -> Sizes:
     """Read a rule: a text, a function of n, or None for a majority.
 
-    It is called with numbers and with a symbolic integer, and the results must agree. Raises ModelError if the rule
+    It is called with numbers and with a symbolic integer, and the results must agree. Raises UsageError if the rule
     cannot be parsed, does not return an integer, divides by zero, or is a function without a formula.
     """
     compute, text = function_of(rule)
     sizes = (0, *(executed(compute, text, servers) for servers in range(1, CHECKED_UP_TO + 1)))
     try:
         result = whole(compute(Whole(n)))
-    except ModelError:
+    except UsageError:
         raise
     except Exception as error:
         reason = f"{type(error).__name__}: {error}"
-        raise ModelError(f"the formula of the rule {text} cannot be read from it ({reason})") from error
+        raise UsageError(f"the formula of the rule {text} cannot be read from it ({reason})") from error
     for servers in range(1, COMPARED_UP_TO + 1):
         value = z3.simplify(z3.substitute(result.term, (n, z3.IntVal(servers))))
         if not z3.is_int_value(value) or value.as_long() != sizes[servers]:
-            raise ModelError(
+            raise UsageError(
                 f"the rule {text} gives {sizes[servers]} for n = {servers}, but its formula says {value}; "
                 "it must compute the same for every kind of number"
             )
@@ -70,43 +70,43 @@ def sizes_of(rule: QuorumRule | None) -> Sizes:
 
 
 def function_of(rule: QuorumRule | None) -> tuple[Callable[[Any], Any], str]:
-    """Return a rule as a function, with its name. Raises ModelError for other types."""
+    """Return a rule as a function, with its name. Raises UsageError for other types."""
     if rule is None:
         return majority, "majority(n)"
     if isinstance(rule, str):
         read = RuleText(rule)
         return read, read.text
     if not callable(rule):
-        raise ModelError(f"a rule is a text or a function of n, not {rule!r}")
+        raise UsageError(f"a rule is a text or a function of n, not {rule!r}")
     name = getattr(rule, "__name__", "rule")
     return rule, f"{name if name.isidentifier() else 'rule'}(n)"
 
 
 def executed(compute: Callable[[Any], Any], text: str, servers: int) -> int:
-    """Call a rule with a number. Raises ModelError if it fails or does not return an integer."""
+    """Call a rule with a number. Raises UsageError if it fails or does not return an integer."""
     try:
         size = compute(servers)
     except ZeroDivisionError as error:
-        raise ModelError(f"the rule {text} divides by zero for n = {servers}") from error
-    except ModelError:
+        raise UsageError(f"the rule {text} divides by zero for n = {servers}") from error
+    except UsageError:
         raise
     except Exception as error:
-        raise ModelError(f"the rule {text} fails for n = {servers}: {type(error).__name__}: {error}") from error
+        raise UsageError(f"the rule {text} fails for n = {servers}: {type(error).__name__}: {error}") from error
     if not isinstance(size, int) or isinstance(size, bool):
-        raise ModelError(f"the rule {text} gives {size!r} for n = {servers}; a quorum is a whole number of servers")
+        raise UsageError(f"the rule {text} gives {size!r} for n = {servers}; a quorum is a whole number of servers")
     return size
 
 
 def require_defined(rule: Sizes) -> str:
-    """Raise ModelError if a rule divides by zero for some n >= 1.
+    """Raise UsageError if a rule divides by zero for some n >= 1.
 
     Return the reason if Z3 gave up, else "".
     """
     answer = ask(Query("the rule has a value", rule.defined, (n >= 1,), (("n", n),)))
-    if answer.status == "refuted":
+    if answer.verdict == "refuted":
         servers = least_size(z3.Not(rule.defined), answer.values["n"])
-        raise ModelError(f"the rule {rule.text} divides by zero for n = {servers}")
-    return "" if answer.status == "proved" else answer.detail
+        raise UsageError(f"the rule {rule.text} divides by zero for n = {servers}")
+    return "" if answer.verdict == "proved" else answer.detail
 
 
 def least_size(condition: Any, known: int) -> int:
@@ -118,9 +118,9 @@ def least_size(condition: Any, known: int) -> int:
     while low < high:
         middle = (low + high) // 2
         answer = ask(Query("none so small", z3.Not(condition), (n >= low, n <= middle), (("n", n),)))
-        if answer.status == "unknown":
+        if answer.verdict == "inconclusive":
             break
-        if answer.status == "refuted":
+        if answer.verdict == "refuted":
             high = answer.values["n"]
         else:
             low = middle + 1

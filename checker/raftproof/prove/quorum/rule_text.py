@@ -11,7 +11,7 @@ from functools import reduce
 from itertools import pairwise
 from typing import Any
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.quorum.symbolic_int import Truth, Whole, chosen, whole
 
 LONGEST_TEXT = 200
@@ -50,7 +50,7 @@ INSTEAD: dict[type, str] = {
 class RuleText:
     """A parsed quorum rule, callable with a number of servers or a symbolic one (`Whole`).
 
-    Raises ModelError if the text is invalid. A call may raise ZeroDivisionError.
+    Raises UsageError if the text is invalid. A call may raise ZeroDivisionError.
     """
 
     def __init__(self, text: str) -> None:
@@ -63,17 +63,17 @@ class RuleText:
 
 def parsed(text: str) -> ast.expr:
     if not text:
-        raise ModelError(f"the rule is empty; {WHAT_IS_UNDERSTOOD}")
+        raise UsageError(f"the rule is empty; {WHAT_IS_UNDERSTOOD}")
     if len(text) > LONGEST_TEXT:
-        raise ModelError(f"the rule has {len(text):,} characters, expected at most {LONGEST_TEXT}")
+        raise UsageError(f"the rule has {len(text):,} characters, expected at most {LONGEST_TEXT}")
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             tree = ast.parse(text, mode="eval").body
     except (SyntaxError, ValueError, MemoryError, RecursionError) as error:
-        raise ModelError(f"the rule {shown(text)} cannot be read; {WHAT_IS_UNDERSTOOD}") from error
+        raise UsageError(f"the rule {shown(text)} cannot be read; {WHAT_IS_UNDERSTOOD}") from error
     if sum(1 for _ in ast.walk(tree)) > MOST_PARTS:
-        raise ModelError(f"the rule {shown(text)} is too complicated; it may have {MOST_PARTS} parts")
+        raise UsageError(f"the rule {shown(text)} is too complicated; it may have {MOST_PARTS} parts")
     return tree
 
 
@@ -82,15 +82,15 @@ def shown(text: str) -> str:
     return ascii(text) if len(text) <= 60 else ascii(text[:57]) + "..."
 
 
-def refusal(node: ast.expr, text: str, why: str = "") -> ModelError:
+def refusal(node: ast.expr, text: str, why: str = "") -> UsageError:
     """Return the error for an unsupported part of a rule."""
     part = ast.get_source_segment(text, node) if text.isascii() else None
     where = f"{shown(part)} in the rule {shown(text)}" if part and part != text else f"the rule {shown(text)}"
-    return ModelError(f"{where} is not understood: {why or WHAT_IS_UNDERSTOOD}")
+    return UsageError(f"{where} is not understood: {why or WHAT_IS_UNDERSTOOD}")
 
 
 def number(node: ast.expr, text: str) -> Compute:
-    """Return the computation of a number. Raises ModelError if the expression is not supported."""
+    """Return the computation of a number. Raises UsageError if the expression is not supported."""
     match node:
         case ast.Constant(value=int(value)) if not isinstance(value, bool):
             if value > GREATEST_NUMBER:
@@ -118,7 +118,7 @@ def number(node: ast.expr, text: str) -> Compute:
 
 
 def condition(node: ast.expr, text: str) -> Compute:
-    """Return the computation of a condition: a bool or a Truth. Raises ModelError if it is not supported."""
+    """Return the computation of a condition: a bool or a Truth. Raises UsageError if it is not supported."""
     match node:
         case ast.Compare(left=left, ops=ops, comparators=others) if all(type(op) in COMPARISONS for op in ops):
             numbers = pairwise([number(part, text) for part in (left, *others)])

@@ -23,12 +23,12 @@ GREATEST_DIVISOR = 6
 class Progress:
     """The cluster sizes in which all servers together form a quorum.
 
-    `sizes` is "all" (proved), "none" (proved), "some", or "unknown" (Z3 gave up; all or none of the tested sizes have a
-    quorum). `without` lists the sizes without a quorum up to CHECKED_UP_TO, or else the first one above. If `from_on`
-    is set, all clusters of at least that size are proved to have a quorum.
+    `sizes` is "all" (proved), "none" (proved), "some", or "inconclusive" (Z3 gave up; all or none of the tested sizes
+    have a quorum). `without` lists the sizes without a quorum up to CHECKED_UP_TO, or else the first one above. If
+    `from_on` is set, all clusters of at least that size are proved to have a quorum.
     """
 
-    sizes: Literal["all", "some", "none", "unknown"]
+    sizes: Literal["all", "some", "none", "inconclusive"]
     without: tuple[int, ...] = ()
     from_on: int | None = None
 
@@ -92,17 +92,17 @@ def progress_of(election: Sizes, commit: Sizes) -> Progress:
     without = tuple(size for size in range(1, CHECKED_UP_TO + 1) if max(election.at(size), commit.at(size)) > size)
     if not without:
         answer = ask(Query("there is a quorum", exists, (n >= 1,), (("n", n),)))
-        if answer.status == "refuted":
+        if answer.verdict == "refuted":
             return Progress("some", (least_size(z3.Not(exists), answer.values["n"]),))
-        return Progress("all" if answer.status == "proved" else "unknown")
+        return Progress("all" if answer.verdict == "proved" else "inconclusive")
     if len(without) == CHECKED_UP_TO:
         answer = ask(Query("there is no quorum", z3.Not(exists), (n >= 1,), (("n", n),)))
-        if answer.status == "proved":
+        if answer.verdict == "proved":
             return Progress("none", without)
-        return Progress("some" if answer.status == "refuted" else "unknown", without)
+        return Progress("some" if answer.verdict == "refuted" else "inconclusive", without)
     from_on = without[-1] + 1
     answer = ask(Query("there is a quorum from then on", exists, (n >= from_on,)))
-    return Progress("some", without, from_on if answer.status == "proved" else None)
+    return Progress("some", without, from_on if answer.verdict == "proved" else None)
 
 
 def tolerance_of(election: Sizes, commit: Sizes, progress: Progress) -> Tolerance:
@@ -139,7 +139,7 @@ def left_over(servers: int, needed: int) -> int | None:
 
 
 def is_proved(claim: Any) -> bool:
-    return ask(Query("compared with a majority", claim, (n >= 1,))).status == "proved"
+    return ask(Query("compared with a majority", claim, (n >= 1,))).verdict == "proved"
 
 
 def simple_formula(rows: tuple[ToleranceRow, ...], survived: Any) -> str | None:

@@ -24,12 +24,13 @@ from typing import Any
 
 import z3
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask, follow
 from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, QuorumRule, Sizes, least_size, n, require_defined, sizes_of
 from raftproof.prove.quorum.rule_tolerance import Progress, Tolerance, greater, progress_of, tolerance_of
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER, sizes_overlap
-from raftproof.prove.results import Outcome, ProofVerdict, Status, in_words, verdict_of
+from raftproof.prove.results import Outcome, in_words, verdict_of
+from raftproof.verdict import Verdict
 
 
 @dataclass(frozen=True)
@@ -61,7 +62,7 @@ class RuleResult:
     None if the verdict is "refuted" or "vacuous". A counterexample has a change of members only if it needs one.
     """
 
-    verdict: ProofVerdict
+    verdict: Verdict
     election: str
     commit: str
     outcomes: tuple[Outcome, ...]
@@ -111,13 +112,13 @@ def check_quorum_rule(
     """Prove that quorums intersect as Raft requires, or find the smallest counterexample.
 
     A rule is a text such as "n // 2 + 1" or a Python function; it returns the quorum size for n servers. Give either
-    `rule` for elections and commits, or one or both of the others; a missing one is a majority. Raises ModelError for
+    `rule` for elections and commits, or one or both of the others; a missing one is a majority. Raises UsageError for
     an invalid rule, or if it divides by zero for some n >= 1.
 
     Unless the cluster has `fixed_members`, quorums must also intersect while one server is added or removed.
     """
     if rule is not None and (election_rule is not None or commit_rule is not None):
-        raise ModelError("give one rule for both, or an election rule and a commit rule")
+        raise UsageError("give one rule for both, or an election rule and a commit rule")
     election = sizes_of(election_rule if rule is None else rule)
     commit = election if rule is not None else sizes_of(commit_rule)
     wanted = requirements(election, commit)
@@ -196,26 +197,26 @@ def requirements_of_changes(election: Sizes, commit: Sizes) -> tuple[Requirement
 def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums | None]:
     """Execute the rules for small clusters, then ask Z3 about all sizes.
 
-    If `unsure` says why a rule may be undefined for some n, the result is "unknown" instead of "proved".
+    If `unsure` says why a rule may be undefined for some n, the result is "inconclusive" instead of "proved".
     """
     started = time.perf_counter()
     pair = smallest_executed(wanted, 0)
-    status: Status = "refuted"
+    verdict: Verdict = "refuted"
     if pair is None:
         if wanted.added:
             finding = ask(Query(wanted.name, z3.Not(wanted.may_be_disjoint), (n >= 1,), (("n", n),)))
         else:
             finding = follow(sizes_overlap(wanted.first.of, wanted.second.of))
-        status, detail = finding.status, finding.detail
-        if status == "refuted":
+        verdict, detail = finding.verdict, finding.detail
+        if verdict == "refuted":
             pair = smallest_by_solver(wanted, finding.values["n"])
-        elif unsure and status == "proved":
-            status, detail = "unknown", f"Z3 does not know whether the rule has a value for every n ({unsure})"
+        elif unsure and verdict == "proved":
+            verdict, detail = "inconclusive", f"Z3 does not know whether the rule has a value for every n ({unsure})"
     if pair is not None:
         detail = f"of {counted(pair.servers)}, {pair.in_words()} are quorums"
-    elif status == "unknown":
+    elif verdict == "inconclusive":
         detail = f"{detail}; true for n <= {CHECKED_UP_TO:,}"
-    return Outcome(wanted.name, wanted.meaning, wanted.source, status, time.perf_counter() - started, detail), pair
+    return Outcome(wanted.name, wanted.meaning, wanted.source, verdict, time.perf_counter() - started, detail), pair
 
 
 def smallest_executed(wanted: Requirement, least: int) -> DisjointQuorums | None:
@@ -234,7 +235,7 @@ def smallest_by_solver(wanted: Requirement, known: int) -> DisjointQuorums:
     servers = least_size(wanted.may_be_disjoint, known)
     pair = wanted.disjoint_quorums(servers)
     if pair is None:
-        raise ModelError(
+        raise UsageError(
             f"with n = {servers} the formulas of the rules make disjoint quorums, but executed they do not; "
             "a rule must compute the same for every kind of number"
         )

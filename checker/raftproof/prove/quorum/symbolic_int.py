@@ -10,7 +10,7 @@ from typing import Any, NoReturn
 
 import z3
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 
 HOW_TO_WRITE = "write it with + - * // % alone, or as text, which may also use min, max and 'a if n > 3 else b'"
 
@@ -39,7 +39,7 @@ class Symbolic:
         self.defined = z3.BoolVal(True) if defined is None else defined
 
     def __bool__(self) -> NoReturn:
-        raise ModelError(f"the rule branches on n, so its formula cannot be read from it; {HOW_TO_WRITE}")
+        raise UsageError(f"the rule branches on n, so its formula cannot be read from it; {HOW_TO_WRITE}")
 
 
 class Truth(Symbolic):
@@ -68,7 +68,7 @@ def computed(operation: Operation, divides: bool = False) -> tuple[Any, Any]:
 
 
 class Whole(Symbolic):
-    """A symbolic integer. Operations that need the concrete value (truth, rounding, `/`) raise ModelError."""
+    """A symbolic integer. Operations that need the concrete value (truth, rounding, `/`) raise UsageError."""
 
     __add__, __radd__ = computed(operator.add)
     __sub__, __rsub__ = computed(operator.sub)
@@ -87,32 +87,32 @@ class Whole(Symbolic):
         return self
 
     def __index__(self) -> NoReturn:
-        raise ModelError(f"the rule needs n as a number and not as a formula; {HOW_TO_WRITE}")
+        raise UsageError(f"the rule needs n as a number and not as a formula; {HOW_TO_WRITE}")
 
     __int__ = __float__ = __round__ = __floor__ = __ceil__ = __trunc__ = __index__
 
     def __truediv__(self, other: object) -> NoReturn:
-        raise ModelError("the rule divides with /, which gives a fraction; write //, which rounds down")
+        raise UsageError("the rule divides with /, which gives a fraction; write //, which rounds down")
 
     __rtruediv__ = __truediv__
 
     def __pow__(self, other: object) -> NoReturn:
-        raise ModelError("the rule uses **; write a product instead")
+        raise UsageError("the rule uses **; write a product instead")
 
     __rpow__ = __pow__
 
 
 def whole(value: object) -> Whole:
-    """Convert an integer to a symbolic one. Raises ModelError for other values."""
+    """Convert an integer to a symbolic one. Raises UsageError for other values."""
     if isinstance(value, Whole):
         return value
     if isinstance(value, int) and not isinstance(value, bool):
         return Whole(z3.IntVal(value))
-    raise ModelError(f"invalid value {value!r} in the rule: expected a whole number")
+    raise UsageError(f"invalid value {value!r} in the rule: expected a whole number")
 
 
 def formula(function: Callable[[Any], Any], servers: Any) -> Any:
-    """Return a function's Z3 term. Raises ModelError if it does more than arithmetic."""
+    """Return a function's Z3 term. Raises UsageError if it does more than arithmetic."""
     return whole(function(Whole(servers))).term
 
 

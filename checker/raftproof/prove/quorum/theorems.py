@@ -204,7 +204,7 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
 )
 def two_servers_change() -> Finding:
     found = follow(two_servers_change_safely_if_even())
-    return Finding("proved", smallest_two_server_change()) if found.status == "proved" else found
+    return Finding("proved", smallest_two_server_change()) if found.verdict == "proved" else found
 
 
 def two_servers_change_safely_if_even() -> Iterator[Query]:

@@ -13,10 +13,11 @@ from typing import Any
 
 import numpy as np
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.quorum.rule_sizes import QuorumRule, executed, function_of
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
-from raftproof.prove.results import Outcome, ProofVerdict, Status, in_words, verdict_of
+from raftproof.prove.results import Outcome, in_words, verdict_of
+from raftproof.verdict import Verdict
 from raftspec.quorum import fault_tolerance
 
 MOST_SERVERS = 20
@@ -52,7 +53,7 @@ class WeightsResult:
     leader and commit. `equal_weights_survive` is that number for a majority of equal servers.
     """
 
-    verdict: ProofVerdict
+    verdict: Verdict
     weights: tuple[int, ...]
     election: HeavyQuorums
     commit: HeavyQuorums
@@ -77,10 +78,10 @@ def check_weights(
 
     Server p has the integer weight `weights[p]`; 0 is a server without a vote. A quorum needs at least the weight that
     the rule returns for n, the total weight; the default is more than half. Rules are as in `check_quorum_rule`, but
-    are only executed. Raises ModelError for invalid weights or rules.
+    are only executed. Raises UsageError for invalid weights or rules.
     """
     if rule is not None and (election_rule is not None or commit_rule is not None):
-        raise ModelError("give one rule for both, or an election rule and a commit rule")
+        raise UsageError("give one rule for both, or an election rule and a commit rule")
     require_weights(weights)
     sums = weights_of_sets(weights)
     election = quorums_of(weights, sums, election_rule if rule is None else rule)
@@ -103,14 +104,14 @@ def check_weights(
 
 
 def require_weights(weights: Sequence[int]) -> None:
-    """Raise ModelError for invalid weights, or too many."""
+    """Raise UsageError for invalid weights, or too many."""
     if not 1 <= len(weights) <= MOST_SERVERS:
-        raise ModelError(f"there are {len(weights)} weights; give one for each of 1 to {MOST_SERVERS} servers")
+        raise UsageError(f"there are {len(weights)} weights; give one for each of 1 to {MOST_SERVERS} servers")
     for weight in weights:
         if not isinstance(weight, int) or isinstance(weight, bool) or not 0 <= weight <= GREATEST_WEIGHT:
-            raise ModelError(f"a weight is a whole number from 0 to {GREATEST_WEIGHT:,}, not {weight!r}")
+            raise UsageError(f"a weight is a whole number from 0 to {GREATEST_WEIGHT:,}, not {weight!r}")
     if not any(weights):
-        raise ModelError("all weights are 0, so nobody has a vote; give some server a greater one")
+        raise UsageError("all weights are 0, so nobody has a vote; give some server a greater one")
 
 
 def weights_of_sets(weights: Sequence[int]) -> Sums:
@@ -175,9 +176,9 @@ def judge(sums: Sums, servers: int, election: HeavyQuorums, commit: HeavyQuorums
         detail = (
             f"{in_words(pair[0])} and {in_words(pair[1])} are quorums" if pair else f"all {len(sums):,} sets were tried"
         )
-        status: Status = "refuted" if pair else "proved"
+        verdict: Verdict = "refuted" if pair else "proved"
         source = "Gifford, Weighted Voting for Replicated Data, 1979"
-        judged.append((Outcome(name, meaning, source, status, time.perf_counter() - started, detail), pair))
+        judged.append((Outcome(name, meaning, source, verdict, time.perf_counter() - started, detail), pair))
     return judged
 
 

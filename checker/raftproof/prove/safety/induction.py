@@ -9,7 +9,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import chain
 
-from raftproof.model import ModelError
+from raftproof.errors import ModelError
 from raftproof.prove.results import Outcome
 from raftproof.prove.safety.executions import GuardError, usual_operation
 from raftproof.prove.safety.finite import LARGE, SMALL, find_counterexample, state_claims
@@ -118,13 +118,13 @@ def every_action_happens(specification: Specification) -> Outcome:
                 happened.add(run.steps[-1].action)
             broken.update(run.concrete.broken(hypotheses, run.state))
     except (GuardError, SpecificationError, KeyError) as error:
-        return replace(outcome, status="unknown", detail=f"the example execution is not possible: {error}")
+        return replace(outcome, verdict="inconclusive", detail=f"the example execution is not possible: {error}")
     missing = [action.name for action in specification.actions if action.name not in happened]
     if missing:
-        return replace(outcome, status="unknown", detail=f"no execution is known in which these do: {missing}")
+        return replace(outcome, verdict="inconclusive", detail=f"no execution is known in which these do: {missing}")
     if broken:
         return replace(
-            outcome, status="refuted", detail=f"false in a state that is reached: {', '.join(sorted(broken))}"
+            outcome, verdict="refuted", detail=f"false in a state that is reached: {', '.join(sorted(broken))}"
         )
     detail = f"executed from the initial state, in {len(run.steps)} steps"
     return replace(outcome, detail=detail, seconds=time.perf_counter() - started)
@@ -168,8 +168,10 @@ class Prover:
         if failed is not None:
             outcome = self._failed(outcome, failed, theorem)
         elif not theorem.is_induction and not self._is_invariant:
-            outcome = replace(outcome, status="unknown", detail="it follows from the invariant, which is not proved")
-        self._is_invariant &= outcome.status == "proved" or not theorem.is_induction
+            outcome = replace(
+                outcome, verdict="inconclusive", detail="it follows from the invariant, which is not proved"
+            )
+        self._is_invariant &= outcome.verdict == "proved" or not theorem.is_induction
         return replace(outcome, seconds=time.perf_counter() - started)
 
     def _proves(self, obligation: Obligation) -> bool:
@@ -206,6 +208,6 @@ class Prover:
             return outcome if still is None else self._failed(outcome, still, theorem)
         found = found or find_counterexample(specification, claims, LARGE)
         if found:
-            return replace(outcome, status="refuted", detail=summary(found), counterexample=counterexample_text(found))
+            return replace(outcome, verdict="refuted", detail=summary(found), counterexample=counterexample_text(found))
         name = f'the lemma "{failed.claim.name}"' if failed.rule == "lemma" else failed.claim.name
-        return replace(outcome, status="unknown", detail=f"no proof and no counterexample found: {name}")
+        return replace(outcome, verdict="inconclusive", detail=f"no proof and no counterexample found: {name}")

@@ -14,8 +14,8 @@ from typing import Any, NamedTuple
 import msgspec
 import z3
 
+from raftproof.errors import FormatError
 from raftproof.files import read_file
-from raftproof.model import ModelError
 from raftproof.prove.queries import answer_of
 from raftproof.prove.safety.obligations import Encoding, Obligation, Posed
 from raftproof.prove.safety.symbolic import Symbolic
@@ -154,13 +154,13 @@ class CertificateDocument(msgspec.Struct):
 
 
 def load_certificate(path: Path = BUILT_IN_CERTIFICATE) -> Certificate:
-    """Read a certificate. Raises ModelError if the file is not a valid one."""
+    """Read a certificate. Raises UsageError if the file is not a valid one."""
     try:
         document = msgspec.json.decode(read_file(path), type=CertificateDocument)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise ModelError(f"{path} is not a certificate: {error}") from error
+        raise FormatError(str(path), 0, f"not a certificate: {error}") from error
     if document.schema != CERTIFICATE_SCHEMA:
-        raise ModelError(f"{path} has schema {document.schema!r}, not {CERTIFICATE_SCHEMA!r}")
+        raise FormatError(str(path), 0, f"has schema {document.schema!r}, not {CERTIFICATE_SCHEMA!r}")
     return document.proofs
 
 

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from raftimpl.core.raft import Raft
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft.bounds import Bounds
 
 
@@ -43,9 +43,9 @@ MUTANTS: dict[str, Mutant] = {}
 
 
 def mutant_named(name: str) -> Mutant:
-    """Return the mutant with that name. Raises ModelError, listing the names, if there is none."""
+    """Return the mutant with that name. Raises UsageError, listing the names, if there is none."""
     if name not in MUTANTS:
-        raise ModelError(f"there is no mutant {name!r}; there are: {', '.join(MUTANTS)}")
+        raise UsageError(f"there is no mutant {name!r}; there are: {', '.join(MUTANTS)}")
     return MUTANTS[name]
 
 

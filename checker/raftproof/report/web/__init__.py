@@ -29,7 +29,7 @@ def explorer(
     """Let a browser step through a system, from its start or from the end of a counterexample, until Ctrl-C.
 
     `draw` returns the state of a process as a text, or as named values; by default its fields are shown. The page is
-    served on 127.0.0.1; port 0 is any free one. Raises ModelError without the extra `explorer`, or for a busy port.
+    served on 127.0.0.1; port 0 is any free one. Raises UsageError without the extra `explorer`, or for a busy port.
     """
     narrator = Narrator(system, properties, draw)
     serve(narrator.page(narrator.address(counterexample.events if counterexample else ())), narrator, port, browser)

@@ -15,9 +15,8 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
-from raftproof.budget import LimitError
-from raftproof.engine import Progress
-from raftproof.model import ModelError
+from raftproof.budget import LimitError, Progress
+from raftproof.errors import RaftproofError
 from raftproof.report.web.goals import find
 from raftproof.report.web.narrator import Narrator
 from raftproof.report.web.page import Page, html, to_json
@@ -58,7 +57,7 @@ class ExplorerServer(uvicorn.Server):
             number = self._questions = self._questions + 1
             async with self._lock:
                 return await asyncio.to_thread(self._answer, self._narrator, question, number)
-        except (ModelError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        except (RaftproofError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return PlainTextResponse(str(error), 400)
 
     def _answer(self, narrator: Narrator, question: Question, number: int) -> Response:

@@ -8,22 +8,12 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
-from raftproof.engine import GlobalState, Progress, Result, explore
+from raftproof.budget import Progress
+from raftproof.engine import GlobalState, Result, check
 from raftproof.engine.graph import CarefulProcess, without_raising
 from raftproof.engine.semantics import Semantics
-from raftproof.model import (
-    START,
-    ModelError,
-    Network,
-    NoticingScenario,
-    Property,
-    Scenario,
-    Send,
-    Step,
-    System,
-    Value,
-    always,
-)
+from raftproof.errors import UsageError
+from raftproof.model import START, Network, NoticingScenario, Property, Scenario, Send, Step, System, Value, always
 from raftproof.model.networks import in_flight
 from raftproof.model.system import is_hashable, noticing
 from raftproof.report.text import counted
@@ -50,7 +40,7 @@ class Way(NamedTuple):
 
 
 def find(narrator: Narrator, address: str, text: str, progress: Callable[[Progress], None] | None = None) -> Way:
-    """Search from the end of a behaviour. Raises ModelError for an invalid condition."""
+    """Search from the end of a behaviour. Raises UsageError for an invalid condition."""
     condition, cursor = Condition(narrator, " ".join(text.split())), narrator.cursor(address)
     name, claim = f"“{condition.name}”", condition.claim
     if cursor.has_raised:
@@ -77,8 +67,8 @@ def find(narrator: Narrator, address: str, text: str, progress: Callable[[Progre
 
 def search(system: System, claim: Property, progress: Callable[[Progress], None] | None) -> Result:
     """Use exact mode for a shortest way, and covering mode to find out fast whether there is any."""
-    run = partial(explore, system, [claim], max_memory=MAX_MEMORY_BYTES, progress=progress)
-    if system.network is not Network.LOSSY_DUPLICATING:
+    run = partial(check, system, [claim], max_memory=MAX_MEMORY_BYTES, progress=progress)
+    if system.network is not Network.DUPLICATING:
         return run(mode="exact", max_states=MAX_STATES)
     result = run(mode="exact", max_states=QUICK_STATES)
     if not str(result.limit).startswith("max_states"):
@@ -123,12 +113,12 @@ class Condition:
 
 
 class Comparison:
-    """A value of a process, compared with another one, with a literal of Python, or with a word. Raises ModelError."""
+    """A value of a process, compared with another one, with a literal of Python, or with a word. Raises UsageError."""
 
     def __init__(self, narrator: Narrator, phrase: str) -> None:
         found = COMPARISON.fullmatch(narrator.comparison(phrase))
         if not found or found[1].partition(".")[0] not in narrator.names:
-            raise ModelError(
+            raise UsageError(
                 f"invalid condition {phrase!r}: expected one from the list alone, or comparisons such as "
                 f"{narrator.names[-1]}.FIELD == VALUE, joined by 'and' and 'or'"
             )
@@ -155,12 +145,12 @@ class Comparison:
         return (is_comparable or self._sign in ("==", "=", "!=")) and bool(OPERATORS[self._sign](one, other))
 
     def remark(self) -> str:
-        """Return the values that a complete search has seen. Raises ModelError if none could be compared."""
+        """Return the values that a complete search has seen. Raises UsageError if none could be compared."""
         listed = ", ".join(sorted(self._seen))
         if not self._seen:
-            raise ModelError(f"no state has {' and '.join(self.fields)}: expected the name of a field on the page")
+            raise UsageError(f"no state has {' and '.join(self.fields)}: expected the name of a field on the page")
         if not self._was_comparable:
-            raise ModelError(f"cannot compare {self._left} with {self._right}: expected a value such as {listed}")
+            raise UsageError(f"cannot compare {self._left} with {self._right}: expected a value such as {listed}")
         return f" {self._left} can be {listed}." if len(self._seen) <= MAX_LISTED_VALUES else ""
 
 
@@ -169,7 +159,7 @@ def constant_of(text: str) -> Any:
         value = literal_eval(text)
     except (ValueError, SyntaxError, TypeError, RecursionError, MemoryError) as error:
         if not re.fullmatch(r"[^\W\d][\w-]*", text):
-            raise ModelError(f"invalid value {text!r}: expected a word, a field, or a literal of Python") from error
+            raise UsageError(f"invalid value {text!r}: expected a word, a field, or a literal of Python") from error
         return text
     return frozenset(value) if isinstance(value, set) or value == {} else value
 
@@ -187,7 +177,7 @@ def resumed(system: System, state: GlobalState) -> System:
     for process in processes:
         process.initial = start
     scenario = None if system.scenario is None else ResumedScenario(system.scenario, state.ghost)
-    return replace(system, processes=processes, scenario=scenario, relabel=None)
+    return replace(system, processes=processes, scenario=scenario, permute=None)
 
 
 class ResumedScenario(NoticingScenario):

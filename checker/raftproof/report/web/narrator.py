@@ -12,7 +12,8 @@ from raftproof.engine import Counterexample, Event, GlobalState
 from raftproof.engine.behaviour import MAX_CACHED
 from raftproof.engine.monitor import ARGUMENTS
 from raftproof.engine.semantics import Semantics, Successor, describe
-from raftproof.model import START, Envelope, Kind, ModelError, Property, System
+from raftproof.errors import ModelError, UsageError
+from raftproof.model import START, Envelope, Kind, Property, System
 from raftproof.model.properties import RAISED
 from raftproof.report.labels import Labels, PlainLabels, event_text, fields_of
 from raftproof.report.text import ending_text
@@ -48,10 +49,10 @@ class Cursor:
         return {} if self.has_raised else {id_of(each.event): each for each in self._semantics.successors(self.state)}
 
     def take(self, id: str) -> Successor:
-        """Take a step. Raises ModelError if it is not possible."""
+        """Take a step. Raises UsageError if it is not possible."""
         taken = self.options().get(id)
         if taken is None:
-            raise ModelError(f"step {len(self.ids) + 1} of the behaviour is not possible with these rules and bounds")
+            raise UsageError(f"step {len(self.ids) + 1} of the behaviour is not possible with these rules and bounds")
         self.ids.append(id)
         self.last_step = taken.step and (self.state.processes[taken.event.pid], taken.event.input, taken.step)
         sends = taken.step.sends if taken.step else ()
@@ -75,21 +76,21 @@ class Narrator:
         self._claims = [checked for checked in properties if checked.kind is Kind.ALWAYS]
 
     def cursor(self, address: str) -> Cursor:
-        """Return the end of a behaviour. Raises ModelError if it is not possible."""
+        """Return the end of a behaviour. Raises UsageError if it is not possible."""
         cursor = Cursor(self.semantics)
         for id in filter(None, address.split(".")):
             cursor.take(id)
         return cursor
 
     def address(self, events: Iterable[Event], start: str = "") -> str:
-        """Return the address of the behaviour that continues `start` with these events. Raises ModelError."""
+        """Return the address of the behaviour that continues `start` with these events. Raises UsageError."""
         cursor = self.cursor(start)
         for event in events:
             cursor.take(next((id for id, option in cursor.options().items() if option.event == event), ""))
         return ".".join(cursor.ids)
 
     def page(self, address: str, is_live: bool = True) -> Page:
-        """Return a behaviour; if it is live, with the possible next steps. Raises ModelError if it is not possible."""
+        """Return a behaviour; if it is live, with the possible next steps. Raises UsageError if it is not possible."""
         cursor = Cursor(self.semantics)
         page = Page(self.title, self.names, list(map(self.picture, cursor.state.processes)), footer=self.footer)
         page.properties = {claim.name: claim.source for claim in self._claims}
@@ -194,7 +195,7 @@ class Narrator:
         return phrase
 
     def check_value(self, field: str, value: Any) -> None:
-        """Raise ModelError if a field can never have a value, so that a typing error is not answered with "no way"."""
+        """Raise UsageError if a field can never have a value, so that a typing error is not answered with "no way"."""
 
 
 def never(witness: Property) -> Property:

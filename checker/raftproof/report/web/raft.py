@@ -11,7 +11,8 @@ from raftimpl import trace
 from raftimpl.core import types as core
 from raftproof.engine import GlobalState
 from raftproof.engine.semantics import Successor
-from raftproof.model import Envelope, ModelError, Property, always
+from raftproof.errors import UsageError
+from raftproof.model import Envelope, Property, always
 from raftproof.model.properties import RAISED
 from raftproof.raft import Bounds, RaftLabels, raft_properties, raft_system
 from raftproof.raft.labels import command_text
@@ -138,10 +139,10 @@ class RaftNarrator(Narrator):
     def check_value(self, field: str, value: Any) -> None:
         known = self.values(Node(core.ServerState(0), core.EMPTY_DISK))
         if field not in known:
-            raise ModelError(f"unknown field {field!r}: expected {', '.join(known)}")
+            raise UsageError(f"unknown field {field!r}: expected {', '.join(known)}")
         words = {"role": [role.value for role in core.Role], "vote": [*self.names, "None"]}.get(field)
         if value is not None and not (value in words if words else isinstance(value, int)):
-            raise ModelError(f"invalid {field} {value!r}: expected {', '.join(words) if words else 'a number'}")
+            raise UsageError(f"invalid {field} {value!r}: expected {', '.join(words) if words else 'a number'}")
 
 
 def entries_of(entries: Sequence[core.Entry]) -> Entries:

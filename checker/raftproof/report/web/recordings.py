@@ -11,12 +11,12 @@ from raftproof.conformance.lockstep.schedules import SavedSchedule
 from raftproof.conformance.trace.api import FormatName, judge_trace
 from raftproof.conformance.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
 from raftproof.conformance.trace.etcd.validator import EtcdJudge
-from raftproof.conformance.trace.network import UndecidedError
+from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.conformance.trace.validator import STEP, StepJudge, without_id
+from raftproof.errors import UsageError
 from raftproof.history import HistoryJudgement
 from raftproof.history.events import process_text
 from raftproof.judgement import Rejection
-from raftproof.model import ModelError
 from raftproof.refinement import steps as trace
 from raftproof.refinement.log import Log, LogEntry
 from raftproof.report.history_picture import scene_of
@@ -68,10 +68,10 @@ class TraceWindow:
             self._earlier[oldest.server] = oldest
 
     def page(self, title: str, footer: str) -> Page:
-        """Return the steps as a page. Raises ModelError for too many servers."""
+        """Return the steps as a page. Raises UsageError for too many servers."""
         names = sorted({*self._earlier, *(each.server for each in self._steps)}, key=natural_order)
         if len(names) > MAX_SERVERS:
-            raise ModelError(f"cannot draw {len(names):,} servers: expected at most {MAX_SERVERS}")
+            raise UsageError(f"cannot draw {len(names):,} servers: expected at most {MAX_SERVERS}")
         for step, *_ in self._steps:
             if isinstance(step, trace.TraceStep) and step.log:
                 self._commands |= {(i, e.term): e.data or "" for i, e in enumerate(step.log.entries, step.log.keep + 1)}
@@ -140,7 +140,7 @@ def add_rejection(page: Page, rule: str, reason: str) -> None:
 
 
 def trace_page(path: Path, format: FormatName, end: int | None = None) -> Page:
-    """Judge a trace; return its steps up to the rejected one, or up to `end`. Raises ModelError."""
+    """Judge a trace; return its steps up to the rejected one, or up to `end`. Raises UsageError."""
     window = TraceWindow(end)
 
     def observe(judge: StepJudge | EtcdJudge, line: str) -> None:
@@ -150,10 +150,10 @@ def trace_page(path: Path, format: FormatName, end: int | None = None) -> Page:
     verb = {
         "accept": "is accepted",
         "reject": "is rejected",
-        "undecided": "is undecided",
+        "inconclusive": "is inconclusive",
         "differs": "differs from Raft",
     }
-    page = window.page(f"The trace {verb[judgement.answer]}", str(judgement))
+    page = window.page(f"The trace {verb[judgement.verdict]}", str(judgement))
     if page.skipped:
         page.paragraphs.append(f"The first {page.skipped:,} steps are not shown. --at NUMBER ends at another step.")
     if judgement.rejection and page.skipped + len(page.steps) > judgement.checked:
@@ -162,16 +162,16 @@ def trace_page(path: Path, format: FormatName, end: int | None = None) -> Page:
 
 
 def schedule_page(saved: SavedSchedule) -> Page:
-    """Return the steps that a peer took in a schedule. Raises ModelError if they contradict themselves."""
+    """Return the steps that a peer took in a schedule. Raises UsageError if they contradict themselves."""
     judge, window = StepJudge(saved.header, saved.network), TraceWindow()
-    with suppress(UndecidedError):
+    with suppress(InconclusiveError):
         for step in saved.trace:
             rejection = judge.step(step)
             window.add(judge, step)
             if rejection:
                 break
     page = window.page("The peer stops after these steps", f"{saved.peer}, seed {saved.seed}, network {saved.network}")
-    if saved.rule == "No Stop":
+    if saved.rule in ("No Panic", "No Stop"):
         page.paragraphs.append(saved.reason)
     else:
         add_rejection(page, saved.rule, saved.reason)
@@ -187,7 +187,7 @@ def history_page(judgement: HistoryJudgement) -> Page:
     clients = sorted({call.process for call in calls}, key=natural_order)
     level = judgement.consistency
     words = ("is", "is not") if level.endswith("able") else ("keeps", "breaks")
-    title = {"accept": f"{words[0]} {level}", "reject": f"{words[1]} {level}"}.get(judgement.answer, "is undecided")
+    title = {"accept": f"{words[0]} {level}", "reject": f"{words[1]} {level}"}.get(judgement.verdict, "is inconclusive")
     rule = judgement.anomaly.name if judgement.anomaly else "Linearizability"
     names = [f"p{client}" if isinstance(client, int) else process_text(client) for client in clients]
     page = Page(f"The history {title}", names, [Picture("process", 0, fields={})] * len(names), footer=str(judgement))

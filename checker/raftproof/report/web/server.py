@@ -4,21 +4,21 @@ import socket
 from contextlib import suppress
 from threading import Thread
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.report.web.narrator import Narrator
 from raftproof.report.web.page import Page
 
 
 def serve(page: Page, narrator: Narrator | None, port: int, browser: bool) -> None:
-    """Serve a page until Ctrl-C; a live one needs its narrator. Raises ModelError if that is not possible."""
+    """Serve a page until Ctrl-C; a live one needs its narrator. Raises UsageError if that is not possible."""
     try:
         from raftproof.report.web.application import ExplorerServer
     except ModuleNotFoundError as error:
-        raise ModelError(f"the explorer needs {error.name}: in your clone, run pip install '.[explorer]'") from error
+        raise UsageError(f"the explorer needs {error.name}: in your clone, run pip install '.[explorer]'") from error
     try:
         listener = socket.create_server(("127.0.0.1", port))
     except (OSError, OverflowError) as error:
-        raise ModelError(f"cannot listen on port {port}: {error}") from error
+        raise UsageError(f"cannot listen on port {port}: {error}") from error
     with listener, suppress(KeyboardInterrupt):
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/"
         print(f"The explorer is at {url} (Ctrl-C stops it)", flush=True)

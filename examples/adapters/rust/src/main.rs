@@ -1,8 +1,8 @@
 //! An adapter for `raftproof judge lockstep`. Change the places marked LIBRARY.
 //!
 //!     cargo build
-//!     raftproof judge lockstep --peer target/debug/adapter --check-adapter
-//!     raftproof judge lockstep --peer target/debug/adapter
+//!     raftproof judge lockstep --adapter target/debug/adapter --check-adapter
+//!     raftproof judge lockstep --adapter target/debug/adapter
 //!
 //! If the library fails, panic: raftproof reports the message.
 

@@ -37,7 +37,7 @@ FOUND = {
     "commit-beyond-match": Found("HandleAppendEntries", 395, 10, "State Machine Safety"),
     "commit-goes-back": Found("HandleAppendEntries", 441, 9, "Commit Index Never Goes Back"),
     "match-goes-back": Found("HandleAcknowledgement", 590, 8, ""),
-    "every-rejection-backs-up": Found("No Stop", 1070, 21, "No Stop"),
+    "every-rejection-backs-up": Found("No Panic", 1070, 21, "No Panic"),
     "campaigning-leader-sends-heartbeats": Found("Timeout", 1112, 4, ""),
     "change-while-pending": Found("ChangeConfiguration", 1021, 7, "", spares=2),
     "change-before-own-commit": Found("ChangeConfiguration", 1979, 4, "", spares=2),

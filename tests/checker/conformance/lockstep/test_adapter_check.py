@@ -11,7 +11,7 @@ from raftimpl.core.types import DurableState
 from raftproof.cli.main import main
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
-from raftproof.conformance.trace.network import UndecidedError
+from raftproof.conformance.trace.network import InconclusiveError
 from tests.checker.conformance.lockstep.peers import Ask, Changed, lying
 from tests.checker.conformance.lockstep.test_cli import PEER, lockstep
 
@@ -118,16 +118,16 @@ def test_questions_that_need_a_working_cluster_are_not_asked() -> None:
 def test_a_question_that_was_not_asked_is_no_pass(is_silent: bool) -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         if request["do"] == "restart" and is_silent:
-            raise UndecidedError("no response")
+            raise InconclusiveError("no response")
         return {"unsupported": "no disk"} if request["do"] == "restart" else ask(request)
 
     judgement = check_adapter(Changed(change))
-    assert (judgement.answer, judgement.checked) == ("undecided", len(QUESTIONS) - 3)
+    assert (judgement.verdict, judgement.checked) == ("inconclusive", len(QUESTIONS) - 3)
 
 
 def test_options() -> None:
     judgement = check_adapter(Mistaken("deletes messages"), "at-most-once")
-    assert (judgement.answer, judgement.checked) == ("accept", len(QUESTIONS) - 1)
+    assert (judgement.verdict, judgement.checked) == ("accept", len(QUESTIONS) - 1)
     assert "does not apply: the network is at-most-once" in str(judgement)
     assert check_adapter(Mistaken("reports next as match"), allow=["count-acknowledgements-nobody-sent"]).is_accepted
 
@@ -138,4 +138,4 @@ def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--check-adapter", "--replay", "found.json") == 2
     assert "cannot be combined" in capsys.readouterr().err
     for peer, code in ((f"{PEER} --mutant forget-log", 1), ("echo hello", 2)):
-        assert main(["judge", "lockstep", "--check-adapter", "--peer", peer]) == code
+        assert main(["judge", "lockstep", "--check-adapter", "--adapter", peer]) == code

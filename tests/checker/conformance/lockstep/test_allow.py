@@ -7,11 +7,11 @@ from typing import Any
 import pytest
 
 from raftproof.cli.judge import judge_seeds
-from raftproof.conformance import Judgement, judge_lockstep
+from raftproof.conformance import judge_lockstep
 from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_peer
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
-from raftproof.judgement import Difference, Rejection
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
+from raftproof.judgement import Difference, Judgement, Rejection
 from raftproof.raft import MUTANTS
 from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
 
@@ -23,7 +23,7 @@ def mutant(name: str) -> ReferencePeer:
 def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
     peer = [*COMMAND, "--mutant", "commit-old-terms"]
     judgement = judge_lockstep(peer, steps=400, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
-    assert judgement.answer == "differs"
+    assert judgement.verdict == "differs"
     assert "seed 1: unsafe: commit-of-old-terms; no promise broken" in str(judgement).splitlines()[0]
 
 
@@ -61,7 +61,7 @@ def skipping_terms(after_runs: int = 0) -> Changed:
 
 def test_an_allowed_difference_does_not_excuse_a_peer_that_does_nothing() -> None:
     judgement = judge_peer(skipping_terms(), LockstepPlan(steps=200, seed=1, allow=("skip-terms",)))
-    assert judgement.answer == "undecided", str(judgement)
+    assert judgement.verdict == "inconclusive", str(judgement)
 
 
 def test_a_difference_that_only_the_search_meets_counts() -> None:
@@ -79,7 +79,7 @@ def test_a_search_without_time_is_incomplete() -> None:
 
 
 def test_an_unknown_name_is_refused_before_the_peer_starts() -> None:
-    with pytest.raises(ModelError, match="invalid --allow 'Timeouts'"):
+    with pytest.raises(UsageError, match="invalid --allow 'Timeouts'"):
         judge_lockstep("no-such-program", allow=["Timeouts"])
 
 

@@ -15,7 +15,7 @@ PEER = shlex.join(COMMAND)
 
 
 def lockstep(*arguments: str) -> int:
-    return main(["judge", "lockstep", "--peer", PEER, *arguments])
+    return main(["judge", "lockstep", "--adapter", PEER, *arguments])
 
 
 def test_a_correct_peer(capsys: pytest.CaptureFixture[str]) -> None:
@@ -28,7 +28,7 @@ def test_a_correct_peer(capsys: pytest.CaptureFixture[str]) -> None:
 def test_a_wrong_peer_is_saved_and_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "new" / "found.json"
     peer = f"{PEER} --mutant compare-term-only"
-    assert main(["judge", "lockstep", "--peer", peer, "--seed", "1", "--save", str(file)]) == 1
+    assert main(["judge", "lockstep", "--adapter", peer, "--seed", "1", "--save", str(file)]) == 1
     out = capsys.readouterr().out
     command = out[out.index("to run it again: ") :].removeprefix("to run it again: ").splitlines()[0]
     assert main(shlex.split(command)[1:]) == 1
@@ -39,7 +39,7 @@ def test_a_wrong_peer_is_saved_and_replayed(tmp_path: Path, capsys: pytest.Captu
     schedule = [line for line in out.splitlines() if line.startswith("  1") or " -> " in line]
     assert schedule == [line for line in again.splitlines() if line in schedule]
     assert any("receives RequestVote(term 1, " in line for line in schedule)
-    assert main(["judge", "lockstep", "--peer", PEER, "--replay", str(file)]) == 3  # the last message is never sent
+    assert main(["judge", "lockstep", "--adapter", PEER, "--replay", str(file)]) == 3  # the last message is never sent
     trace = tmp_path / "trace.jsonl"
     found = schedules.read_schedule(file)
     trace.write_bytes(b"".join(schedules.msgspec.json.encode(line) + b"\n" for line in (found.header, *found.trace)))
@@ -52,14 +52,14 @@ def test_a_wrong_peer_is_saved_and_replayed(tmp_path: Path, capsys: pytest.Captu
 def test_a_schedule_that_is_not_possible_says_nothing(tmp_path: Path) -> None:
     file = tmp_path / "found.json"
     peer = [*COMMAND, "--mutant", "send-before-persist"]
-    assert main(["judge", "lockstep", "--peer", shlex.join(peer), "--seed", "1", "--save", str(file)]) == 1
+    assert main(["judge", "lockstep", "--adapter", shlex.join(peer), "--seed", "1", "--save", str(file)]) == 1
     schedule = schedules.read_schedule(file)
     changed = schedules.msgspec.structs.replace(
         schedule, events=[e for e in schedule.events if e.do != "deliver"] + [schedule.events[-1]] * 2
     )
     schedules.write_schedule(changed, file)
     judgement = replay_lockstep(COMMAND, file)
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert "were not possible or had no effect" in judgement.why
 
 

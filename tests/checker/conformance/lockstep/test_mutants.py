@@ -73,7 +73,7 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
 def test_a_harmful_mutant_breaks_a_promise_or_differs(name: str) -> None:
     plan = replace(plan_for(FOUND[name]), strict=False)
     judgement = judge_peer(ReferencePeer(MUTANTS[name].variant, name), plan)
-    assert judgement.answer == ("reject" if FOUND[name].promise else "differs"), str(judgement)
+    assert judgement.verdict == ("reject" if FOUND[name].promise else "differs"), str(judgement)
     assert judgement.rejection is None or judgement.rejection.rule == FOUND[name].promise
     assert "schedule" in judgement.details
 
@@ -83,7 +83,7 @@ def test_a_harmful_mutant_breaks_a_promise_or_differs(name: str) -> None:
 def test_a_lying_peer_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""
     judgement = judge_peer(lying(fault), LockstepPlan(seed=1, runs=20))
-    assert judgement.answer == ("differs" if fault in ("raise-match", "wrong-term") else "reject"), str(judgement)
+    assert judgement.verdict == ("differs" if fault in ("raise-match", "wrong-term") else "reject"), str(judgement)
 
 
 @pytest.mark.thorough

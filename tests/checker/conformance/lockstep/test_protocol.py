@@ -18,7 +18,7 @@ from raftproof.conformance.lockstep.adapter import Adapter
 from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
 from raftproof.conformance.lockstep.run import LockstepRun
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
 
 BEGIN = {"do": "begin", "servers": ["1"], "seed": 0}
@@ -57,14 +57,14 @@ def test_a_bad_adapter(text: str, complaint: str) -> None:
 @pytest.mark.parametrize(
     ("command", "complaint"),
     [
-        ("no-such-program --at all", "--peer: program 'no-such-program' not found"),
-        ("", "--peer is empty"),
-        ("'", 'invalid --peer "\'": No closing quotation'),
-        (["/"], "--peer: cannot start '/': Permission denied"),
+        ("no-such-program --at all", "--adapter: program 'no-such-program' not found"),
+        ("", "--adapter is empty"),
+        ("'", 'invalid --adapter "\'": No closing quotation'),
+        (["/"], "--adapter: cannot start '/': Permission denied"),
     ],
 )
 def test_no_command(command: Any, complaint: str) -> None:
-    with pytest.raises(ModelError, match=f"^{complaint}"):
+    with pytest.raises(UsageError, match=f"^{complaint}"):
         judge_lockstep(command)
 
 
@@ -79,7 +79,7 @@ def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> Non
     with closing(Adapter(program(text))) as peer:
         judgement = judge_peer(peer, LockstepPlan(servers=1, steps=10, shorten_requests=2))
     assert judgement.rejection is not None
-    assert judgement.rejection.rule == "No Stop"
+    assert judgement.rejection.rule == "No Panic"
     with closing(Adapter(program(text))) as peer:
         peer.ask(BEGIN)
         with pytest.raises(StoppedError, match=reason):
@@ -90,23 +90,23 @@ class Impatient(Adapter):
     """An adapter with a long timeout for its first answers, and a short one after them."""
 
     def __init__(self, text: str, answers: int) -> None:
-        super().__init__(program(text), answer_seconds=600 if answers else 0.1)
+        super().__init__(program(text), timeout=600 if answers else 0.1)
         self._answers = answers
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         answer = super().ask(request)
         self._answers -= 1
         if not self._answers:
-            self.answer_seconds = 0.1
+            self.timeout = 0.1
         return answer
 
 
 @pytest.mark.parametrize(("answers", "awaited"), [(0, '{"do":"begin"'), (1, '{"do":"timeout"')])
-def test_silence_is_undecided(answers: int, awaited: str) -> None:
+def test_silence_is_inconclusive(answers: int, awaited: str) -> None:
     """The adapter may be slow or blocked; the judge cannot know."""
     with closing(Impatient(f"{BEGINS if answers else ''}; import time; time.sleep(999)".strip("; "), answers)) as peer:
         judgement = judge_peer(peer, LockstepPlan(servers=1, steps=10))
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert f"has not responded to {awaited}" in judgement.why
     assert "within 0.1 s" in judgement.why
 
@@ -160,7 +160,7 @@ def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
         return {"nonsense": 1} if len(begun) > 1 else {"error": "x"} if request["do"] == "heartbeat" else ask(request)
 
     judgement = judge_peer(Changed(change), LockstepPlan(seed=1, runs=1))
-    assert judgement.answer == "reject"
+    assert judgement.verdict == "reject"
     assert "did not break the rule again" in judgement.details["repeated"]
 
 
@@ -281,7 +281,7 @@ def test_a_bad_answer(change: Any, complaint: str) -> None:
 def test_an_error_is_a_rejection() -> None:
     judgement = judge_peer(Changed(answering("heartbeat", {"error": "index out of range"})), LockstepPlan(seed=1))
     assert judgement.rejection is not None
-    assert (judgement.rejection.rule, judgement.rejection.reason) == ("No Stop", "index out of range")
+    assert (judgement.rejection.rule, judgement.rejection.reason) == ("No Panic", "index out of range")
     assert judgement.details["schedule"].startswith("1 requests")
 
 

@@ -11,7 +11,7 @@ from raftproof.conformance.lockstep.protocol import LockstepEvent
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
 from raftproof.conformance.lockstep.run import FIGURES, LockstepRun, recovers
 from raftproof.conformance.trace.network import NetworkName
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
 
 
@@ -75,7 +75,7 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
 @pytest.mark.parametrize(("change", "lacks"), [(lazy, "elections begun"), (busy, "client entries taken")])
 def test_a_peer_that_does_nothing_is_not_accepted(change: Any, lacks: str) -> None:
     judgement = judge_peer(Changed(change), LockstepPlan(steps=800, seed=1))
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert judgement.why.startswith(f"{lacks}: 0, but ")
 
 
@@ -89,7 +89,7 @@ def test_a_peer_that_does_not_recover_is_not_accepted() -> None:
         return {"steps": []} if request["do"] == "deliver" and len(asked) > 2_100 else ask(request)
 
     judgement = judge_peer(Changed(change), LockstepPlan(seed=1))
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert "does not recover" in judgement.why
 
 
@@ -127,18 +127,18 @@ def test_calm_ends_when_all_know_of_a_new_entry() -> None:
     ],
 )
 def test_plans_that_make_no_sense(plan: dict[str, int], fault: str) -> None:
-    with pytest.raises(ModelError, match=f"^{fault}$"):
+    with pytest.raises(UsageError, match=f"^{fault}$"):
         LockstepPlan(**plan)  # type: ignore[arg-type]
 
 
 def test_no_time_at_all() -> None:
     judgement = judge_peer(ReferencePeer(), LockstepPlan(max_seconds=0))
-    assert (judgement.answer, judgement.why) == ("undecided", "time limit reached after 0 of 2,000 requests")
+    assert (judgement.verdict, judgement.why) == ("inconclusive", "time limit reached after 0 of 2,000 requests")
 
 
 @pytest.mark.parametrize("runs", [None, 1])
 def test_too_little_time_is_no_accept(runs: int | None) -> None:
     judgement = judge_peer(ReferencePeer(), LockstepPlan(steps=500_000, runs=runs, max_seconds=0.3))
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert judgement.why.startswith("time limit reached after ")
     assert judgement.checked

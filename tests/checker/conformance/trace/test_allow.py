@@ -7,7 +7,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.conformance.trace.conditions import CONDITIONS, HARMLESS, NEEDED, Condition
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.pytest_plugin import Judge
 from raftproof.refinement.actions import ACTIONS
 from raftspec.proof import RAFT
@@ -200,8 +200,8 @@ def test_each_false_condition_must_be_allowed(what: str, tmp_path: Path) -> None
     assert [difference.condition for difference in judgement.differences] == names
     for name in names:
         others = CONDITIONS.keys() - {name}
-        assert judged(tmp_path, records, allow=others).answer == "differs", name
-        assert judged(tmp_path, records, allow=others, strict=True).answer == "reject", name
+        assert judged(tmp_path, records, allow=others).verdict == "differs", name
+        assert judged(tmp_path, records, allow=others, strict=True).verdict == "reject", name
 
 
 @pytest.mark.parametrize("what", STEPS)
@@ -209,7 +209,7 @@ def test_actions_stand_for_their_harmless_conditions(what: str, tmp_path: Path) 
     records, names = STEPS[what]
     unsafe = [name for name in names if CONDITIONS[name].is_needed]
     judgement = judged(tmp_path, records, allow=[*ACTIONS, "Network"])
-    assert judgement.answer == ("differs" if unsafe else "accept"), str(judgement)
+    assert judgement.verdict == ("differs" if unsafe else "accept"), str(judgement)
     summary = str(judgement).splitlines()[0].split(".jsonl: ")[1]
     assert summary.startswith(f"unsafe: {', '.join(unsafe)}; no promise" if unsafe else "no promise")
 
@@ -224,7 +224,7 @@ def test_an_allowed_difference_is_still_called_unsafe(tmp_path: Path, capsys: py
 
 
 def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
-    with pytest.raises(ModelError, match=r"invalid --allow 'no-up-to-date': .* such as no-up-to-date-check"):
+    with pytest.raises(UsageError, match=r"invalid --allow 'no-up-to-date': .* such as no-up-to-date-check"):
         judged(tmp_path, BEHIND, allow=["no-up-to-date"])
     assert judged(tmp_path, BEHIND, allow="no-up-to-date-check").is_accepted
 
@@ -232,5 +232,5 @@ def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
 def test_the_fixture_fails_unless_the_condition_is_named(judge: Judge, tmp_path: Path) -> None:
     file = written(tmp_path, BEHIND)
     with pytest.raises(pytest.fail.Exception, match=r"DIFFERS: .*: unsafe: no-up-to-date-check"):
-        judge.trace(file, allow=["HandleRequestVote"], allow_undecided=True)
+        judge.trace(file, allow=["HandleRequestVote"], allow_inconclusive=True)
     assert judge.trace(file, allow=["no-up-to-date-check"]).unsafe

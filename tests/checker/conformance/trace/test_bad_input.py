@@ -85,7 +85,7 @@ def test_what_cannot_be_read(tmp_path: Path, capsys: pytest.CaptureFixture[str])
         assert told.count("\n") == 1
 
 
-def test_a_trace_that_begins_late_is_undecided(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_trace_that_begins_late_is_inconclusive(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "trace"
     file.write_text("\n".join(etcd()[1:]), encoding="utf-8")
     assert main(["judge", "trace", str(file), "--format", "etcd"]) == 3

@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.conformance import UnreadableError, judge_trace
+from raftproof.conformance import judge_trace
+from raftproof.errors import FormatError
 from tests.conftest import ROOT
 
 CASES = ROOT / "tests" / "data" / "traces" / "cases"
@@ -17,10 +18,10 @@ VERDICTS = CASES / "verdicts.txt"
 def verdict(path: Path) -> str:
     try:
         judgement = judge_trace(path, "etcd" if path.suffix == ".ndjson" else "raftproof")
-    except UnreadableError as error:
+    except FormatError as error:
         return f"refused in line {error.line}"
     first = judgement.rejection or next((difference.first for difference in judgement.differences), None)
-    return f"{judgement.answer}, {first.where}: {first.rule}" if first else judgement.answer
+    return f"{judgement.verdict}, {first.where}: {first.rule}" if first else judgement.verdict
 
 
 def test_the_verdicts_are_known(request: pytest.FixtureRequest) -> None:

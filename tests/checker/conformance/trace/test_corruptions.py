@@ -15,8 +15,8 @@ from typing import Literal
 
 import pytest
 
-from raftproof.conformance import Judgement
 from raftproof.conformance.trace.api import judge_trace
+from raftproof.judgement import Judgement
 from tests.checker.conformance.trace.corruptions import KINDS, Corruption, Trace, corruptions, why_legal
 from tests.checker.conformance.trace.laws import BEGINNINGS, Broken, first_broken
 from tests.checker.conformance.trace.shown import Event
@@ -80,7 +80,7 @@ def test_impossible_corruptions_are_rejected_in_time_and_legal_ones_accepted(see
         judgement = judged(tmp_path, corruption, broken)
         context = f"{corruption}, {kind} by {broken}:\n{judgement}"
         if kind == "impossible":
-            assert judgement.answer == "reject", context
+            assert judgement.verdict == "reject", context
             assert corruption.place <= judgement.checked, context
         elif kind == "legal":
             assert judgement.is_accepted, context

@@ -280,7 +280,7 @@ def test_etcd_must_not_install_other_members(tmp_path: Path) -> None:
     events = EtcdTrace()
     events.change("AddLearner")
     events.install(2, ["1", "2"])
-    assert judged(tmp_path, events.records, format="etcd").answer == "reject"
+    assert judged(tmp_path, events.records, format="etcd").verdict == "reject"
 
 
 @pytest.mark.parametrize("restarts", [0, 1, 2])
@@ -290,4 +290,4 @@ def test_etcd_must_not_lose_a_committed_entry(restarts: int, tmp_path: Path) -> 
         events.start("1", ["1"], term=1, vote="1", commit=0, last=1)
     assert judged(tmp_path, events.records, format="etcd").is_accepted
     events.start("1", ["1"], term=1, vote="1", commit=0, last=0)
-    assert judged(tmp_path, events.records, format="etcd").answer == "reject"
+    assert judged(tmp_path, events.records, format="etcd").verdict == "reject"

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.conformance import Judgement
 from raftproof.conformance.trace.api import judge_trace
+from raftproof.judgement import Judgement
 from tests.checker.conformance.trace.stories import (
     ABC,
     BEAT,
@@ -81,7 +81,7 @@ CHANGES = [
     ("election", -3, "state.term", 2, "UpdateTerm", "Terms Never Go Back"),
     ("election", -3, "state.vote", "b", "UpdateTerm", "One Vote a Term"),
     ("election", -3, "state.votes", ["a", "b"], "HandleVote", "differs"),
-    ("election", -3, "state.last", 1, "HandleAppendEntries", "undecided"),
+    ("election", -3, "state.last", 1, "HandleAppendEntries", "inconclusive"),
     ("election", -3, "sends.0.last_index", 1, "RequestVote", "differs"),
     ("election", -3, "sends.0.last_term", 1, "RequestVote", "differs"),
     ("election", -3, "sends.0.term", 2, "UpdateTerm", "differs"),
@@ -120,8 +120,8 @@ CHANGES = [
         "Acknowledged Entries Stay",
     ),
     ("truncation", -5, "state.vote", "b", "UpdateTerm", "One Vote a Term"),
-    ("truncation", -5, "state.last", 1, "HandleAppendEntries", "undecided"),
-    ("truncation", -2, "log.entries", [], "HandleAppendEntries", "undecided"),
+    ("truncation", -5, "state.last", 1, "HandleAppendEntries", "inconclusive"),
+    ("truncation", -2, "log.entries", [], "HandleAppendEntries", "inconclusive"),
     # restart
     ("restart", -2, "state.vote", None, "Restart", "One Vote a Term"),
     ("restart", -2, "state.term", 0, "Restart", "Terms Never Go Back"),
@@ -176,7 +176,7 @@ def require_difference(folder: Path, records: list[Record], steps: int, rule: st
     assert strict.rejection is not None
     assert (strict.rejection.rule, strict.checked) == (rule, steps), str(strict)
     judgement = judged(folder, records)
-    assert (judgement.rejection.rule if judgement.rejection else judgement.answer) == answer, str(judgement)
+    assert (judgement.rejection.rule if judgement.rejection else judgement.verdict) == answer, str(judgement)
     assert answer == "Log Matching" or judgement.differences[0].first == strict.rejection
     assert judgement.checked >= steps
 
@@ -279,10 +279,10 @@ def test_the_harm_is_named_and_the_difference_listed(tmp_path: Path) -> None:
     assert [(one.first.rule, one.count) for one in judgement.differences] == [("HandleRequestVote", 1)]
 
 
-def test_a_state_that_is_unknown_after_a_difference_is_undecided(tmp_path: Path) -> None:
+def test_a_state_that_is_unknown_after_a_difference_is_inconclusive(tmp_path: Path) -> None:
     records = [header(), *COMMITMENT, step("b", "other", state(1, "a", "follower", 1, 3))]
     judgement = judged(tmp_path, records, allow=["HandleAppendEntries.log"])
-    assert judgement.answer == "undecided"
+    assert judgement.verdict == "inconclusive"
     assert "the log of b is unknown: it ends at 3, not at 1" in judgement.why
 
 
@@ -314,7 +314,7 @@ def test_in_joint_consensus_both_majorities_are_needed(who: str, tmp_path: Path)
     steps = [one for one in JOINT_CONSENSUS[:place] if one["server"] == who or who == "b" or one["server"] != "b"]
     steps = JOINT_CONSENSUS[:place] if who == "d" else steps
     last = gets(success(who + "a", 1, 3), state(1, "a", "leader", 3, 3))
-    assert judged(tmp_path, [header(), *steps, last]).answer == ("accept" if who == "b" else "differs")
+    assert judged(tmp_path, [header(), *steps, last]).verdict == ("accept" if who == "b" else "differs")
     assert LEAVE["configuration"] != {"voters": ABC}
 
 
@@ -396,7 +396,7 @@ def test_traces_of_mutants_are_not_accepted(mutant: str, rule: str, tmp_path: Pa
     judgement = judge_trace(file, strict=True)
     assert judgement.rejection is not None, str(judgement)
     assert judgement.rejection.rule == rule, str(judgement)
-    assert judge_trace(file).answer in ("reject", "differs")
+    assert judge_trace(file).verdict in ("reject", "differs")
 
 
 @pytest.mark.parametrize("configuration_from", ["applied", "appended"])
@@ -407,4 +407,4 @@ def test_a_step_may_commit_a_change_and_append_the_next(
     entered = JOINT_CONSENSUS[: len(COMMITMENT) + 3]
     leaves = gets(success("ba", 1, 2), state(1, "a", "leader", commit, 3), log=log(2, LEAVE))
     judgement = judged(tmp_path, [header(configuration_from=configuration_from), *entered, leaves])
-    assert judgement.answer == answer, str(judgement)
+    assert judgement.verdict == answer, str(judgement)

@@ -27,7 +27,7 @@ from raftproof.conformance.vectors.selection import (
     select,
 )
 from raftproof.conformance.vectors.transitions import Transition, execute, transitions
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds
 from tests.conftest import ROOT
 
@@ -227,7 +227,7 @@ def test_vectors_have_names_of_their_own(document: list[dict[str, Any]]) -> None
 
 
 def test_torn_steps_are_refused() -> None:
-    with pytest.raises(ModelError, match="vectors do not support crashes within steps"):
+    with pytest.raises(UsageError, match="vectors do not support crashes within steps"):
         transitions(Bounds(crashes=1, torn_steps=True))
 
 

@@ -10,7 +10,6 @@ from raftproof import (
     DEFER,
     FORBID,
     Deliver,
-    ModelError,
     Network,
     Send,
     Step,
@@ -18,12 +17,13 @@ from raftproof import (
     VerificationError,
     always,
     assert_holds,
+    check,
     describe,
-    explore,
 )
 from raftproof.engine import Unused
 from raftproof.engine.audit.unused import kind_text
 from raftproof.engine.covering import search
+from raftproof.errors import ModelError
 from raftproof.model.system import noticing
 from raftproof.raft import Bounds, raft_system
 from raftproof.report import PlainLabels, result_document
@@ -168,7 +168,7 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
 @pytest.mark.parametrize("mode", ["covering", "exact", "merging"])
 @pytest.mark.parametrize("count", [5, 6])
 def test_every_renaming_of_many_processes_is_verified(count: int, mode: str) -> None:
-    symmetric = System([Follower(count, None)] * count, scenario=Observer(one_follows), relabel=rename)
+    symmetric = System([Follower(count, None)] * count, scenario=Observer(one_follows), permute=rename)
     assert not is_violated(mode, symmetric)
     for odd in [(1, 2), (2, 0), (3, 4), (4, 2)]:
 
@@ -180,7 +180,7 @@ def test_every_renaming_of_many_processes_is_verified(count: int, mode: str) -> 
             replace(symmetric, scenario=Observer(forbids_one)),
             replace(symmetric, scenario=noticing(Observer(forbids_one))),
         ):
-            with pytest.raises(ModelError, match="relabel declares the processes interchangeable"):
+            with pytest.raises(ModelError, match="permute declares the processes interchangeable"):
                 run(mode, system)
 
 
@@ -194,7 +194,7 @@ def test_a_message_that_covering_mode_ignores_is_verified_too(odd: Any, monkeypa
 
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
     with pytest.raises(ModelError, match="other than its renamings"):
-        explore(System([Greeter(3, None)] * 3, relabel=rename), [], mode="covering")
+        check(System([Greeter(3, None)] * 3, permute=rename), [], mode="covering")
 
 
 # Unused inputs and messages
@@ -252,8 +252,8 @@ def test_values_count_by_kind() -> None:
 
 def test_nothing_is_called_unused_after_a_limit_or_in_raft() -> None:
     system = System([Rules(0, {0: {"go": Step(1)}, 1: {"go": Step(2), "idles": None}})])
-    assert explore(system, [], max_depth=1).unused is None
-    assert "unused" not in result_document(explore(raft_system(Bounds(servers=1, terms=1)), []), PlainLabels())
+    assert check(system, [], max_depth=1).unused is None
+    assert "unused" not in result_document(check(raft_system(Bounds(servers=1, terms=1)), []), PlainLabels())
 
 
 @every_mode
@@ -269,4 +269,4 @@ def test_a_model_without_a_transition_is_vacuous(rules: Any, mode: str) -> None:
 @pytest.mark.parametrize("network", Network)
 def test_a_step_that_only_sends_is_a_transition(network: Network) -> None:
     process = Rules(Step(0, (Send(0, "ping"),)), {0: {"!ping": Step(0, (Send(0, "pong"),))}})
-    assert explore(System([process], network), []).verdict == "holds"
+    assert check(System([process], network), []).verdict == "holds"

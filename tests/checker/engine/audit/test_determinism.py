@@ -12,9 +12,10 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
-from raftproof import Deliver, ModelError, Network, Send, Step, System, always, explore, simulate
+from raftproof import Deliver, Network, Send, Step, System, always, check, simulate
 from raftproof.engine import Mode
 from raftproof.engine.audit.determinism import in_reverse
+from raftproof.errors import ModelError
 from raftproof.raft.process import Node
 
 MODES: list[Mode] = ["reference", "exact", "covering"]
@@ -74,7 +75,7 @@ CHANCE = {
 @pytest.mark.parametrize("name", CHANCE)
 def test_a_model_that_depends_on_chance_gets_no_verdict(name: str, mode: Mode) -> None:
     with pytest.raises(ModelError, match=r"is not deterministic|starts in"):
-        explore(System([CHANCE[name]]), [], mode=mode)
+        check(System([CHANCE[name]]), [], mode=mode)
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -82,14 +83,14 @@ def test_a_model_that_depends_on_chance_gets_no_verdict(name: str, mode: Mode) -
 def test_a_state_that_is_changed_in_place_gets_no_verdict(state: Callable[[], Any], mode: Mode) -> None:
     one = state()
     with pytest.raises(ModelError, match="changes its state in place"):
-        explore(System([Model(changed_in_place, lambda: one)]), [always("Small", lambda s: s.number < 2)], mode=mode)
+        check(System([Model(changed_in_place, lambda: one)]), [always("Small", lambda s: s.number < 2)], mode=mode)
 
 
 @pytest.mark.parametrize("mode", MODES)
 def test_the_error_names_process_state_input_and_both_results(mode: Mode) -> None:
     calls = count()
     with pytest.raises(ModelError) as caught:
-        explore(System([Model(lambda state: Step(7 if next(calls) else 0))]), [], mode=mode)
+        check(System([Model(lambda state: Step(7 if next(calls) else 0))]), [], mode=mode)
     text = (
         "process 0 is not deterministic. State: 0. Input: 'go'. First result: state 0. Second result: state 7. Hint: "
     )
@@ -102,7 +103,7 @@ def test_a_violation_that_cannot_be_repeated_is_no_bug_of_the_checker(mode: Mode
         calls = count()
         model = Model(lambda state, calls=calls: Step(0 if next(calls) else 1))  # type: ignore[misc]
         with pytest.raises(ModelError, match="is not deterministic"):
-            explore(System([model]), [always("Zero", lambda state: state == 0)], mode=mode)
+            check(System([model]), [always("Zero", lambda state: state == 0)], mode=mode)
 
 
 def test_a_random_walk_that_cannot_be_repeated_says_so() -> None:
@@ -124,7 +125,7 @@ class Chance:
 @pytest.mark.parametrize("mode", MODES)
 def test_a_scenario_must_be_deterministic_too(mode: Mode) -> None:
     with pytest.raises(ModelError, match="the scenario is not deterministic"):
-        explore(System([Model(lambda state: Step(state))], scenario=Chance()), [], mode=mode)
+        check(System([Model(lambda state: Step(state))], scenario=Chance()), [], mode=mode)
 
 
 @pytest.mark.parametrize("mode", ["reference", "exact"])
@@ -133,7 +134,7 @@ def test_the_order_in_which_messages_are_sent_to_different_processes_does_not_ma
     model = Model(
         lambda state: Step((), tuple(Send(pid, "m") for pid in state)) if state else None, lambda: frozenset({0, 1, 2})
     )
-    assert explore(System([model] * 3, network, lossy=False), [], mode=mode).verdict == "holds"
+    assert check(System([model] * 3, network, lossy=False), [], mode=mode).verdict == "holds"
 
 
 def test_values_in_reverse_are_equal() -> None:
@@ -179,7 +180,7 @@ class Counter:
 def test_every_step_is_repeated(mode: Mode) -> None:
     """Covering mode also executes deliveries that never happen: "ask" when locked."""
     receiver = Counter()
-    explore(System([Sender(), receiver]), [], mode=mode)
+    check(System([Sender(), receiver]), [], mode=mode)
     never = ((True, 5), Deliver(0, "ask"))
     assert (never in receiver.calls) == (mode == "covering")
     assert min(receiver.calls.values()) > 1
@@ -197,7 +198,7 @@ class KnowsItsPid(Model):
 def test_a_shared_process_that_remembers_its_pid_gets_no_verdict(mode: Mode) -> None:
     process = KnowsItsPid(lambda state: Step("leader") if process.pid == 0 else None)
     with pytest.raises(ModelError, match="is not deterministic"):
-        explore(System([process] * 2), [always("No Leader", lambda state: state != "leader")], mode=mode)
+        check(System([process] * 2), [always("No Leader", lambda state: state != "leader")], mode=mode)
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -209,7 +210,7 @@ def test_a_missing_comma_is_an_error(mode: Mode) -> None:
             return "crash"
 
     with pytest.raises(ModelError, match=r"expected a tuple, such as \('crash',\)"):
-        explore(System([Inputs(lambda state: None)]), [], mode=mode)
+        check(System([Inputs(lambda state: None)]), [], mode=mode)
     sends: Any = Send(0, "x")
     with pytest.raises(ModelError, match="expected a tuple of Send"):
-        explore(System([Model(lambda state: Step(state, sends))]), [], mode=mode)
+        check(System([Model(lambda state: Step(state, sends))]), [], mode=mode)

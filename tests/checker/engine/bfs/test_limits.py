@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from raftproof import Result, explore, recoverable
-from raftproof.budget import Limits, MemoryLimitError, Watch, peak_memory
+from raftproof import Result, check, recoverable
+from raftproof.budget import Budget, Limits, MemoryLimitError, peak_memory
 from raftproof.engine.bfs import recovery
 from raftproof.engine.bfs.search import ExactSearch, ShardTables
 from raftproof.engine.tables.transitions import Tables
@@ -18,7 +18,7 @@ WORKERS = pytest.mark.parametrize("workers", [1, 2])
 
 
 def run(workers: int = 1, **limits: Any) -> Result:
-    return explore(monoraft(), [], mode="exact", symmetry=False, workers=workers, **limits)
+    return check(monoraft(), [], mode="exact", symmetry=False, workers=workers, **limits)
 
 
 def assert_cut_short(result: Result, limit: str) -> None:
@@ -43,16 +43,16 @@ def test_memory_that_tables_would_take_is_counted_before_they_grow(
     workers: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     most = peak_memory() + 2**40
-    monkeypatch.setattr(Watch, "afford", raising(MemoryLimitError(f"max_memory={most}"), after=20))
+    monkeypatch.setattr(Budget, "afford", raising(MemoryLimitError(f"max_memory={most}"), after=20))
     assert_cut_short(run(workers, max_memory=most), f"max_memory={most}")
 
 
 def test_what_can_be_afforded() -> None:
-    Watch(Limits(), None).afford(2**60)
-    watch = Watch(Limits(max_memory=peak_memory() + 2**30), None)
-    watch.afford(2**20)
+    Budget(Limits(), None).afford(2**60)
+    budget = Budget(Limits(max_memory=peak_memory() + 2**30), None)
+    budget.afford(2**20)
     with pytest.raises(MemoryLimitError, match=r"max_memory=\d+"):
-        watch.afford(2**31)
+        budget.afford(2**31)
 
 
 def test_shards_ask_before_they_grow() -> None:
@@ -103,7 +103,7 @@ def test_ctrl_c_waits_for_the_threads(workers: int, monkeypatch: pytest.MonkeyPa
 
 
 def test_ctrl_c_between_batches(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Watch, "limit_reached", raising(KeyboardInterrupt(), after=10))
+    monkeypatch.setattr(Budget, "limit_reached", raising(KeyboardInterrupt(), after=10))
     assert_cut_short(run(), "interrupted")
 
 
@@ -114,14 +114,14 @@ CUTS = [(KeyboardInterrupt(), "interrupted"), (MemoryError(), "out of memory")]
 def test_cut_short_while_looking_backwards(error: BaseException, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recovery, "has_goal", raising(error))
     goal = recoverable("Can be a leader", lambda server: server.role == "L")
-    result = explore(monoraft(2, 2, 0), [goal], mode="exact")
+    result = check(monoraft(2, 2, 0), [goal], mode="exact")
     assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, limit)
-    assert result.properties[0].status == "unknown"
+    assert result.properties[0].verdict == "inconclusive"
 
 
 def test_no_memory_to_look_backwards(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recovery, "BYTES_WHILE_SORTED", 2**40)
     goal = recoverable("Can be a leader", lambda server: server.role == "L")
     most = peak_memory() + 2**30
-    result = explore(monoraft(2, 2, 0), [goal], mode="exact", max_memory=most)
+    result = check(monoraft(2, 2, 0), [goal], mode="exact", max_memory=most)
     assert (result.verdict, result.limit) == ("inconclusive", f"max_memory={most}")

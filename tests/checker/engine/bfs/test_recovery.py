@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Deliver, Network, Property, Send, Step, System, explore, recoverable
+from raftproof import Deliver, Network, Property, Send, Step, System, check, recoverable
 from raftproof.engine import GlobalState, Mode
 from raftproof.engine.semantics import Semantics
 from raftproof.report import PlainLabels, counterexample_text
@@ -39,8 +39,8 @@ REACHED = recoverable("Reached", lambda states, ghost: states[1] == "reached", o
 
 @pytest.mark.parametrize("mode", ["reference", "exact"])
 def test_a_message_that_may_still_arrive_is_no_recovery(mode: Mode) -> None:
-    assert explore(System([Caller(True)] * 2), [REACHED], mode=mode).verdict == "holds"
-    found = explore(System([Caller(False)] * 2), [REACHED], mode=mode).counterexample
+    assert check(System([Caller(True)] * 2), [REACHED], mode=mode).verdict == "holds"
+    found = check(System([Caller(False)] * 2), [REACHED], mode=mode).counterexample
     assert found is not None
     assert found.states[-1].processes == ("called", "waiting")
     text = counterexample_text(found, PlainLabels())
@@ -48,10 +48,10 @@ def test_a_message_that_may_still_arrive_is_no_recovery(mode: Mode) -> None:
 
 
 @pytest.mark.parametrize("mode", ["reference", "exact"])
-@pytest.mark.parametrize("network", [Network.UNORDERED, Network.ORDERED])
+@pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 def test_where_nothing_is_lost_a_message_that_will_arrive_is(network: Network, mode: Mode) -> None:
     for lossy, verdict in ((False, "holds"), (True, "violated")):
-        result = explore(System([Caller(False)] * 2, network, lossy), [REACHED], mode=mode)
+        result = check(System([Caller(False)] * 2, network, lossy), [REACHED], mode=mode)
         assert result.verdict == verdict
         assert ("recoverable, even if all messages are lost" in result_text(result, "")) is lossy
 
@@ -70,7 +70,7 @@ def reachable(semantics: Semantics, start: GlobalState, most: int | None = None)
 
 
 def lost(system: System, state: GlobalState) -> GlobalState:
-    return state._replace(network=frozenset()) if system.network is Network.LOSSY_DUPLICATING else state
+    return state._replace(network=frozenset()) if system.network is Network.DUPLICATING else state
 
 
 def can_always(system: System, states: list[GlobalState], goal: Callable[[Any], bool]) -> bool:
@@ -93,5 +93,5 @@ def test_all_engines_agree_with_a_forward_search_from_every_state(system: System
     expected = "holds" if can_always(system, states, lambda state: state.at == at) else "violated"
     if expected == "holds" and len(states) == 1:
         expected = "vacuous"
-    assert explore(system, [goal], mode="reference").verdict == expected
-    assert explore(system, [goal], mode="exact", symmetry=symmetry).verdict == expected
+    assert check(system, [goal], mode="reference").verdict == expected
+    assert check(system, [goal], mode="exact", symmetry=symmetry).verdict == expected

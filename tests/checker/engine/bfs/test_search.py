@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Network, Property, Result, System, explore, recoverable
+from raftproof import Network, Property, Result, System, check, recoverable
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import execute, first_violation
 from tests.conftest import cases
@@ -29,7 +29,7 @@ goals = st.sampled_from(tables.STATES).map(lambda at: recoverable("can be there"
 )
 def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, distinct: int, depth: int) -> None:
     """TLC reports 1 + the number of enabled action instances, and a depth that counts the initial state as 1."""
-    result = explore(monoraft(restarts=restarts), [], mode="exact", symmetry=symmetry)
+    result = check(monoraft(restarts=restarts), [], mode="exact", symmetry=symmetry)
     assert result.verdict == "holds"
     assert (result.transitions + 1, result.states, result.depth + 1) == (generated, distinct, depth)
     assert result.all_states == (65_610 if restarts else 33_422)
@@ -37,9 +37,9 @@ def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, dis
 
 @pytest.mark.parametrize("bounds", [(1, 3, 2), (2, 2, 2), (2, 3, 1), (3, 2, 0), (4, 2, 0)])
 def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
-    reference = explore(monoraft(*bounds), [], mode="reference")
+    reference = check(monoraft(*bounds), [], mode="reference")
     for symmetry in (False, True):
-        exact = explore(monoraft(*bounds), [], mode="exact", symmetry=symmetry)
+        exact = check(monoraft(*bounds), [], mode="exact", symmetry=symmetry)
         assert (exact.all_states, exact.depth) == (reference.states, reference.depth)
         assert exact.local_tuples == reference.local_tuples
 
@@ -50,10 +50,10 @@ def test_exact_agrees_with_reference(
     system: System, properties: list[Property], goal: Property | None, symmetry: bool
 ) -> None:
     claims = properties + ([goal] if goal else [])
-    reference = explore(system, claims, mode="reference", max_states=LIMIT)
+    reference = check(system, claims, mode="reference", max_states=LIMIT)
     if reference.verdict == "inconclusive":
         return
-    exact = explore(system, claims, mode="exact", symmetry=symmetry)
+    exact = check(system, claims, mode="exact", symmetry=symmetry)
     assert exact.verdict == reference.verdict
     assert_same_length(exact, reference)
     if reference.complete:
@@ -70,7 +70,7 @@ def assert_same_figures(exact: Result, reference: Result) -> None:
     assert exact.complete
     assert (exact.all_states, exact.local_tuples) == (reference.states, reference.local_tuples)
     assert (exact.depth, exact.local_states) == (reference.depth, reference.local_states)
-    assert [p.status for p in exact.properties] == [p.status for p in reference.properties]
+    assert [p.verdict for p in exact.properties] == [p.verdict for p in reference.properties]
     if not exact.symmetry:
         assert (exact.states, exact.transitions) == (reference.states, reference.transitions)
         assert exact.local_transitions == reference.local_transitions
@@ -79,7 +79,7 @@ def assert_same_figures(exact: Result, reference: Result) -> None:
 @settings(max_examples=cases(200, part=20))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_every_counterexample_can_be_executed(system: System, properties: list[Property], symmetry: bool) -> None:
-    found = explore(system, properties, mode="exact", symmetry=symmetry, max_states=LIMIT).counterexample
+    found = check(system, properties, mode="exact", symmetry=symmetry, max_states=LIMIT).counterexample
     if found is None:
         return
     semantics = Semantics(system)
@@ -93,7 +93,7 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:
     one, two = (
-        explore(system, properties, mode="exact", symmetry=symmetry, workers=workers, max_states=LIMIT)
+        check(system, properties, mode="exact", symmetry=symmetry, workers=workers, max_states=LIMIT)
         for workers in (1, 2)
     )
     assert (one.verdict, one.states, one.transitions, one.depth) == (
@@ -107,5 +107,5 @@ def test_the_number_of_workers_changes_nothing(system: System, properties: list[
 
 @pytest.mark.parametrize("workers", [1, 2])
 def test_many_batches(workers: int) -> None:
-    result = explore(monoraft(3, 2, 1, restarts=True), [], mode="exact", symmetry=False, workers=workers)
+    result = check(monoraft(3, 2, 1, restarts=True), [], mode="exact", symmetry=False, workers=workers)
     assert (result.states, result.transitions) == (65_610, 239_097)

@@ -6,7 +6,7 @@ from unittest.mock import patch
 
 import pytest
 
-from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, explore, sometimes
+from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, check, sometimes
 from raftproof.budget import Limits
 from raftproof.engine.covering.search import CoveringSearch
 
@@ -128,7 +128,7 @@ def test_a_step_property_sees_deliveries_that_do_nothing() -> None:
     claim = always_step("silence", lambda before, given, step: not (isinstance(given, Deliver) and before == 3))
     assert search(System([Shouter(), Shouter()]), [claim]).counterexample is not None
     seen = sometimes("a sound", lambda before, given, step: given == Deliver(0, ("odd", 2)), over="step")
-    assert explore(System([Shouter(), Shouter()]), [seen]).verdict == "holds"
+    assert check(System([Shouter(), Shouter()]), [seen]).verdict == "holds"
 
 
 class Patience(NoticingScenario):
@@ -146,16 +146,16 @@ class Patience(NoticingScenario):
 def test_what_the_scenario_notices_makes_a_difference() -> None:
     system = System([Shouter(), Shouter()], scenario=Patience())
     seen = sometimes("heard twice", lambda _, ghost: ghost == 2, over="cluster")
-    reference = explore(system, [seen], mode="reference")
+    reference = check(system, [seen], mode="reference")
     found = search(system, [seen])
     assert found.local_tuples == reference.local_tuples
-    assert found.monitor.results(None, complete=True)[0].status == "holds"
+    assert found.monitor.results(None, complete=True)[0].verdict == "holds"
 
 
 @pytest.mark.parametrize("workers", [1, 2, 3])
 def test_nothing_depends_on_the_number_of_workers(workers: int) -> None:
     system = System([Sender(), Receiver(), Receiver()])
-    one, other = (explore(system, [], workers=count) for count in (1, workers))
+    one, other = (check(system, [], workers=count) for count in (1, workers))
     assert (one.states, one.transitions, one.depth) == (other.states, other.transitions, other.depth)
 
 
@@ -164,11 +164,11 @@ FIRST_GUESSES = [1, 2, 3, 5, 10**9]
 
 def assert_same_as_reference(system: System, properties: Any = (), first_guess: int = 1) -> None:
     """Both explorers meet the same combinations, and say the same."""
-    reference = explore(system, properties, mode="reference")
+    reference = check(system, properties, mode="reference")
     with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
-        covering = explore(system, properties)
+        covering = check(system, properties)
     assert (covering.verdict, covering.local_tuples) == (reference.verdict, reference.local_tuples)
-    assert [p.status for p in covering.properties] == [p.status for p in reference.properties]
+    assert [p.verdict for p in covering.properties] == [p.verdict for p in reference.properties]
 
 
 class FrailReceiver(Receiver):
@@ -243,7 +243,7 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_what_a_scenario_forbids_to_one_process_it_may_allow_to_another(first_guess: int) -> None:
     """The sender is deaf for good; this must not be taken for a deaf receiver, of which the sender is a renaming."""
-    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), relabel=rename)
+    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=rename)
     assert_same_as_reference(system, first_guess=first_guess)
     seen = sometimes("all heard", lambda states, _: "heard that" in {state.at for state in states}, "cluster")
     assert_same_as_reference(system, [seen], first_guess=first_guess)
@@ -342,13 +342,13 @@ class OneVote(NoticingScenario):
 @pytest.mark.parametrize("processes", [3, 5])
 def test_a_step_between_any_two_processes_is_judged(mode: Any, processes: int) -> None:
     """A predicate may name both the process that takes the step and the sender of what it receives."""
-    system = System([Voter(processes)] * processes, scenario=OneVote(), relabel=rename)
+    system = System([Voter(processes)] * processes, scenario=OneVote(), permute=rename)
     for pid, sender in ((0, 1), (1, 0), (processes - 1, 0)):
 
         def is_other(before: Named, given: Any, step: Step, names: Any = (pid, sender)) -> bool:
             return step.state.at != "leader" or (before.pid, given.sender) != names
 
-        assert explore(system, [always_step("other", is_other)], mode=mode).verdict == "violated"
+        assert check(system, [always_step("other", is_other)], mode=mode).verdict == "violated"
 
 
 class DeafSenderAndReceiver(SenderAndReceiver):
@@ -365,7 +365,7 @@ class DeafSenderAndReceiver(SenderAndReceiver):
 @pytest.mark.parametrize("pid", [0, 1])
 def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, heard: str, first_guess: int) -> None:
     """Under every name, whichever of the messages was left out of sight: a claim is broken, a witness found."""
-    system = System([DeafSenderAndReceiver()] * 2, relabel=rename)
+    system = System([DeafSenderAndReceiver()] * 2, permute=rename)
 
     def is_it(before: Named, given: Any, step: Step) -> bool:
         return before == Named(pid, "open") and given == Deliver(1 - pid, heard)
@@ -377,8 +377,8 @@ def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, h
         for judge, symmetric in ((is_it, False), (hears_it, True)):
             claim = always_step("never", lambda *step, judge=judge: not judge(*step), symmetric=symmetric)
             witness = sometimes("once", judge, "step", symmetric=symmetric)
-            assert explore(system, [claim]).verdict == "violated"
-            assert explore(system, [witness]).verdict == "holds"
+            assert check(system, [claim]).verdict == "violated"
+            assert check(system, [witness]).verdict == "holds"
 
 
 class Friend(NamedTuple):
@@ -433,7 +433,7 @@ def rename_friends(value: Any, permutation: tuple[int, ...]) -> Any:
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_what_makes_a_difference_depends_on_the_names_in_a_state(first_guess: int) -> None:
-    system = System([Confidant()] * 3, scenario=OneSpeaker(), relabel=rename_friends)
+    system = System([Confidant()] * 3, scenario=OneSpeaker(), permute=rename_friends)
     assert_same_as_reference(system, first_guess=first_guess)
 
 
@@ -484,6 +484,6 @@ def test_answers_and_minutes_make_a_difference(first_guess: int) -> None:
 
 @pytest.mark.parametrize("pid", [0, 1])
 def test_states_are_judged_under_every_name(pid: int) -> None:
-    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), relabel=rename)
+    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=rename)
     claim = always("not it", lambda states, _: states[pid].at != "heard this", "cluster")
-    assert explore(system, [claim]).verdict == "violated"
+    assert check(system, [claim]).verdict == "violated"

@@ -8,11 +8,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Deliver, ModelError, Network, Progress, Property, Send, Step, System, always, explore, sometimes
+from raftproof import Deliver, Network, Progress, Property, Send, Step, System, always, check, sometimes
 from raftproof.budget import Limits
 from raftproof.engine import GlobalState
 from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.merging.search import MergingSearch
+from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
 from tests.support.models import tables
@@ -49,9 +50,9 @@ def test_every_reachable_combination_is_in_a_merged_state(system: System, symmet
 @settings(max_examples=cases(400))
 @given(systems, tables.properties(), st.booleans())
 def test_verdicts_are_those_of_covering_mode(system: System, properties: list[Property], symmetry: bool) -> None:
-    merging, covering = (explore(system, properties, mode=mode, symmetry=symmetry) for mode in ("merging", "covering"))
+    merging, covering = (check(system, properties, mode=mode, symmetry=symmetry) for mode in ("merging", "covering"))
     assert merging.verdict == covering.verdict
-    assert [p.status for p in merging.properties] == [p.status for p in covering.properties]
+    assert [p.verdict for p in merging.properties] == [p.verdict for p in covering.properties]
 
 
 @pytest.mark.thorough(but=["2/2/0/0/0+"])
@@ -116,7 +117,7 @@ COIN = System([Coin()], summarize=lambda before, state: 0)
 )
 def test_unreachable_states_decide_nothing(checked: Property, verdict: str, note: str) -> None:
     reports: list[Progress] = []
-    result = explore(COIN, [checked], mode="merging", progress=reports.append)
+    result = check(COIN, [checked], mode="merging", progress=reports.append)
     assert (result.verdict, result.mode) == (verdict, "covering" if note else "merging")
     assert note in "".join(report.note for report in reports)
 
@@ -128,7 +129,7 @@ class EndlessCoin(Coin):
 
 def test_endless_unreachable_states_are_left_to_covering_mode(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(sys.modules[MergingSearch.__module__], "MAX_SET_SIZE", 100)
-    result = explore(replace(COIN, processes=[EndlessCoin()]), [], mode="merging")
+    result = check(replace(COIN, processes=[EndlessCoin()]), [], mode="merging")
     assert (result.verdict, result.mode) == ("holds", "covering")
 
 
@@ -145,11 +146,11 @@ class Counter:
 
 @pytest.mark.parametrize("limit", [{"max_states": 1_000}, {"max_seconds": 0.01}])
 def test_a_merged_state_that_grows_without_end_reaches_the_limits(limit: dict[str, Any]) -> None:
-    result = explore(replace(COIN, processes=[Counter()]), [], mode="merging", **limit)
+    result = check(replace(COIN, processes=[Counter()]), [], mode="merging", **limit)
     assert (result.verdict, result.complete) == ("inconclusive", False)
 
 
-@pytest.mark.parametrize("change", [{"summarize": None}, {"network": Network.ORDERED}])
+@pytest.mark.parametrize("change", [{"summarize": None}, {"network": Network.FIFO}])
 def test_other_systems_are_refused(change: dict[str, Any]) -> None:
-    with pytest.raises(ModelError, match="merging mode needs"):
-        explore(replace(COIN, **change), [], mode="merging")
+    with pytest.raises(UsageError, match="merging mode needs"):
+        check(replace(COIN, **change), [], mode="merging")

@@ -13,7 +13,7 @@ from examples.two_phase_commit import two_phase_commit
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Deliver, ModelError, Network, Send, Step, System, always, recoverable, simulate, sometimes
+from raftproof import Deliver, Network, Send, Step, System, always, recoverable, simulate, sometimes
 from raftproof.budget import Limits
 from raftproof.engine import Event, Faults, shrinking
 from raftproof.engine.behaviour import Run, kind_of
@@ -22,6 +22,7 @@ from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample, execute, first_violation, shortened
 from raftproof.engine.simulation.scheduler import Chooser, Dice
 from raftproof.engine.simulation.walks import Walk, seed_of_walk
+from raftproof.errors import UsageError
 from raftproof.model import Property
 from tests.conftest import cases
 from tests.support.models import tables
@@ -173,7 +174,7 @@ def test_the_dice_are_the_same_everywhere() -> None:
 # Faults
 
 
-def chat(processes: int, network: Network = Network.LOSSY_DUPLICATING, lossy: bool = True) -> System:
+def chat(processes: int, network: Network = Network.DUPLICATING, lossy: bool = True) -> System:
     """Processes that number what they say to all others, forever."""
 
     class Chatter:
@@ -219,7 +220,7 @@ def test_messages_arrive_are_lost_repeated_and_reordered() -> None:
     assert heard != sorted(heard)  # type: ignore[type-var]
 
 
-@pytest.mark.parametrize("network", [Network.UNORDERED, Network.ORDERED])
+@pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 def test_on_other_networks_a_loss_is_an_event_and_nothing_is_repeated(network: Network) -> None:
     for lossy in (True, False):
         found = walks(chat(3, network, lossy), Faults(loss=1, repeats=1, partitions=0.5))
@@ -323,14 +324,14 @@ def test_a_walk_that_has_nothing_left_to_do_ends() -> None:
     found = simulate(two_phase_commit(2), COMMIT_PROPERTIES, seed=1, steps=100_000, walks=10)
     assert (found.verdict, found.walks, found.ended_early) == ("not violated", 10, 10)
     assert found.steps < 10_000
-    met = {checked.name: checked.walks for checked in found.properties if checked.status == "met"}
+    met = {checked.name: checked.walks for checked in found.properties if checked.verdict == "met"}
     assert set(met) <= {"All commit", "All abort"}
     assert all(0 < walks <= 10 for walks in met.values())
 
 
 def test_what_is_never_met_is_said() -> None:
     found = simulate(chat(2), [sometimes("never", lambda state: False)], seed=1, steps=50, walks=2)
-    assert [(p.name, p.status, p.walks) for p in found.properties] == [("never", "never met", 0)]
+    assert [(p.name, p.verdict, p.walks) for p in found.properties] == [("never", "never met", 0)]
     assert found.verdict == "not violated"
 
 
@@ -389,7 +390,7 @@ def test_a_step_that_raises_is_a_violation() -> None:
     assert found.counterexample is not None
     assert (found.counterexample.violated, found.counterexample.error) == ("No Exception", "ArithmeticError: too many")
     assert found.counterexample.length == 4
-    assert [(p.name, p.status) for p in found.properties] == [("No Exception", "violated")]
+    assert [(p.name, p.verdict) for p in found.properties] == [("No Exception", "violated")]
 
 
 def test_an_initial_state_may_be_at_fault() -> None:
@@ -407,13 +408,13 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: simulate(chat(2), [], seed=1.5), "seed must be"),  # type: ignore[arg-type]
         (lambda: simulate(chat(2), [], seed=1, max_seconds=-1), "max_seconds must be at least 0"),
         (lambda: simulate(chat(2), [PROPERTIES[0], PROPERTIES[0]], seed=1), "the same name"),
-        (lambda: simulate(token_ring(2, Network.ORDERED, False), [RECOVERABLE], seed=1), "recoverable.; explore"),
+        (lambda: simulate(token_ring(2, Network.FIFO, False), [RECOVERABLE], seed=1), "recoverable.; explore"),
         (lambda: simulate(chat(2), [recoverable("x", lambda s: True)], seed=1), "cannot decide 'x'"),
         (lambda: Faults(loss=2), "loss is a chance, from 0 to 1, not 2"),
     ],
 )
 def test_what_no_simulation_can_answer_is_refused(request_: Callable[[], Any], text: str) -> None:
-    with pytest.raises(ModelError, match=text):
+    with pytest.raises(UsageError, match=text):
         request_()
 
 

@@ -10,10 +10,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.conformance import judge_history
+from raftproof.errors import FormatError
+from raftproof.history import judge_history
 from raftproof.history.formats.edn import EdnReader
 from raftproof.history.values import Items, Name, to_hashable
-from raftproof.judgement import UnreadableError
 from raftproof.lines import Lines
 
 SCALARS = st.one_of(
@@ -89,7 +89,7 @@ def test_the_line_of_a_value_is_where_it_begins() -> None:
 
 @given(st.text('[](){}#_"\\:;a1 \n', max_size=30))
 def test_whatever_comes_is_read_or_refused(text: str) -> None:
-    with contextlib.suppress(UnreadableError):
+    with contextlib.suppress(FormatError):
         read(text)
 
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.conformance import UnreadableError, judge_history
-from raftproof.model import ModelError
+from raftproof.errors import FormatError, UsageError
+from raftproof.history import judge_history
 
 JEPSEN = "INFO  jepsen.util - {}\t:{}\t:{}\t{}\n".format
 INVOKE = JEPSEN(0, "invoke", "write", 1)
@@ -108,7 +108,7 @@ TABLE: list[tuple[str, str, int, str]] = [
 def test_a_fault_names_its_line(form: str, text: str, line: int, words: str, tmp_path: Path) -> None:
     path = tmp_path / "history"
     path.write_text(text, encoding="utf-8")
-    with pytest.raises(UnreadableError) as caught:
+    with pytest.raises(FormatError) as caught:
         judge_history(path, format=form)
     assert caught.value.line == line, caught.value
     assert words in str(caught.value)
@@ -120,20 +120,20 @@ def test_foreign_bytes_are_refused(form: str, tmp_path: Path) -> None:
     for name, content in {"binary": bytes(range(256)), "empty": b"", "text": b"Dear reader,\n"}.items():
         path = tmp_path / name
         path.write_bytes(content)
-        with pytest.raises(UnreadableError):
+        with pytest.raises(FormatError):
             judge_history(path, format=form)
-    with pytest.raises(UnreadableError, match="cannot be read"):
+    with pytest.raises(FormatError, match="cannot be read"):
         judge_history(tmp_path / "missing", format=form)
-    with pytest.raises(UnreadableError, match="cannot be read"):
+    with pytest.raises(FormatError, match="cannot be read"):
         judge_history(tmp_path, format=form)
 
 
 def test_unknown_names_are_refused(tmp_path: Path) -> None:
     path = tmp_path / "history"
     path.write_text(INVOKE)
-    with pytest.raises(ModelError, match="unknown format 'csv': expected one of jepsen"):
+    with pytest.raises(UsageError, match="unknown format 'csv': expected one of jepsen"):
         judge_history(path, format="csv")
-    with pytest.raises(ModelError, match="unknown model 'heap': expected one of register"):
+    with pytest.raises(UsageError, match="unknown model 'heap': expected one of register"):
         judge_history(path, format="jepsen", model="heap")
-    with pytest.raises(UnreadableError, match="the history has no operations"):
+    with pytest.raises(FormatError, match="the history has no operations"):
         judge_history([], model="register")

@@ -10,8 +10,8 @@ from xml.etree import ElementTree
 import pytest
 
 from raftproof.cli import main
-from raftproof.conformance import UnreadableError, judge_history
-from raftproof.history import ClientEvent
+from raftproof.errors import FormatError
+from raftproof.history import ClientEvent, judge_history
 
 EVENTS = [
     ("invoke", "write", "[7 1]"), ("ok", "write", "[7 1]"), ("invoke", "cas", "[7 [1 2]]"), ("ok", "cas", "[7 [1 2]]"),
@@ -46,13 +46,13 @@ def test_the_form_is_recognized(text: str, pack: type[bytes], tmp_path: Path) ->
     for read, answer in (("2", "accept"), ("1", "reject")):
         (tmp_path / "history.edn").write_bytes(pack(text.replace("READ", read).encode()))
         judgement = judge_history(tmp_path, model="lin-kv")
-        assert judgement.answer == answer
+        assert judgement.verdict == answer
     assert "READ" in text.splitlines()[judgement.explanation.call.completion_line - 1]
 
 
 def test_a_truncated_gzip_is_refused(tmp_path: Path) -> None:
     (tmp_path / "history.edn").write_bytes(gzip.compress(EDN.encode())[:-9])
-    with pytest.raises(UnreadableError, match="invalid gzip"):
+    with pytest.raises(FormatError, match="invalid gzip"):
         judge_history(tmp_path)
 
 
@@ -116,7 +116,7 @@ def test_anomalies_have_their_names(model: str, level: str, operations: str, nam
 
 
 def test_transactions_need_unique_values(tmp_path: Path) -> None:
-    with pytest.raises(UnreadableError, match="line 3: key 0 gets the value 1 twice"):
+    with pytest.raises(FormatError, match="line 3: key 0 gets the value 1 twice"):
         judge_history(one_after_another("[:w 0 1]; [:w 0 1]", tmp_path), model="rw-register")
 
 

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.conformance import UnreadableError, judge_history
+from raftproof.errors import FormatError
+from raftproof.history import judge_history
 
 REFUSED = {
     "bank": (":f :transfer, :value {:from 3, :to 0, :amount 1}", "", "operation 'transfer'; these models .*: bank"),
@@ -37,7 +38,7 @@ def test_a_history_that_the_register_does_not_know(invoked: str, told: str, comp
     file.write_text(
         f"{{:process 0, :type :invoke, {invoked}}}\n{{:process 0, :type :ok, {function}, {told}}}\n", encoding="utf-8"
     )
-    with pytest.raises(UnreadableError, match=complaint):
+    with pytest.raises(FormatError, match=complaint):
         judge_history(file, format="edn")
 
 
@@ -52,7 +53,7 @@ def test_writes_beside_reads_of_sets(tmp_path: Path) -> None:
         encoding="utf-8",
     )
     with pytest.raises(
-        UnreadableError, match=r"line 4: unreadable for model register: it does not support the result '#\{4\}'"
+        FormatError, match=r"line 4: unreadable for model register: it does not support the result '#\{4\}'"
     ):
         judge_history(file, format="edn")
 

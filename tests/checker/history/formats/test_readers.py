@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.conformance import UnreadableError, judge_history
-from raftproof.history import ClientEvent
+from raftproof.errors import FormatError
+from raftproof.history import ClientEvent, judge_history
 from raftproof.history.judge import ValueText
 
 
@@ -63,20 +63,20 @@ REFUSED = [
 @pytest.mark.parametrize(("form", "model", "text", "words"), REFUSED, ids=[row[3] for row in REFUSED])
 def test_a_field_that_would_be_ignored_is_refused(tmp_path: Path, form: str, model: str, text: str, words: str) -> None:
     (path := tmp_path / "history").write_text(text)
-    with pytest.raises(UnreadableError, match=words):
+    with pytest.raises(FormatError, match=words):
         judge_history(path, format=form, model=model)
 
 
 def test_an_unknown_type_is_not_an_unknown_outcome() -> None:
     events = [ClientEvent("invoke", 0, "read"), ClientEvent("OK", 0, "read", result=7)]  # type: ignore[arg-type]
-    with pytest.raises(UnreadableError, match="invalid type 'OK'"):
+    with pytest.raises(FormatError, match="invalid type 'OK'"):
         judge_history(events)
 
 
 @pytest.mark.parametrize("result", ["true", '"OK"', "1"])
 def test_a_write_may_be_acknowledged_but_that_is_no_evidence(tmp_path: Path, result: str) -> None:
     (path := tmp_path / "history").write_text(json_of("write", '"value": 1', f'"result": {result}'))
-    assert judge_history(path, model="register").answer == "undecided"
+    assert judge_history(path, model="register").verdict == "inconclusive"
 
 
 @pytest.mark.parametrize("form", ["json", "jepsen-json", "etcd"])
@@ -105,7 +105,7 @@ def test_values_in_json_are_exact(tmp_path: Path, form: str, written: str, read:
         json_of("put", f'"value": {written}') + json_of("get", "", response[form])
     )
     options = {"format": "json", "model": "etcd"} if form == "etcd" else {"format": form, "model": "keyvalue"}
-    assert judge_history(path, **options).answer == answer
+    assert judge_history(path, **options).verdict == answer
 
 
 def test_nan_is_read_as_it_was_written(tmp_path: Path) -> None:
@@ -116,4 +116,4 @@ def test_nan_is_read_as_it_was_written(tmp_path: Path) -> None:
 @pytest.mark.parametrize(("read", "answer"), [("#a.B{:x 1}", "accept"), ("#a.C{:x 1}", "reject"), ("{:x 1}", "reject")])
 def test_the_tag_of_a_map_counts(tmp_path: Path, read: str, answer: str) -> None:
     (path := tmp_path / "history").write_text(edn_of("read", response=f":value {read}"))
-    assert judge_history(path, initial=ValueText("#a.B{:x 1}")).answer == answer
+    assert judge_history(path, initial=ValueText("#a.B{:x 1}")).verdict == answer

@@ -9,10 +9,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftimpl.store.store import Store as ReplicatedStore
+from raftproof.errors import FormatError, ModelError
 from raftproof.history import UNKNOWN, ClientEvent, Model, Operation, judge_history
 from raftproof.history.models.etcd import Etcd, EtcdStore, request_of
 from raftproof.history.values import Name, ResultAtRevision, distinct, same, text_of, to_hashable
-from raftproof.model import ModelError
 from raftspec import keyvalue as spec
 from tests.conftest import ROOT
 from tests.impl.store.helpers import all_at
@@ -107,8 +107,8 @@ def queue_events(*results: Any) -> list[ClientEvent]:
 
 def test_a_model_of_ones_own() -> None:
     assert judge_history(queue_events("a", "b", None), model=Queue()).is_accepted
-    assert judge_history(queue_events("b", "a"), model=Queue()).answer == "reject"
-    with pytest.raises(ModelError, match="unreadable for model queue: it does not support the operation 'peek'"):
+    assert judge_history(queue_events("b", "a"), model=Queue()).verdict == "reject"
+    with pytest.raises(FormatError, match="unreadable for model queue: it does not support the operation 'peek'"):
         judge_history([ClientEvent("invoke", 1, "peek")], model=Queue())
 
 

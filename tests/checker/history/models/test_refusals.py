@@ -40,7 +40,7 @@ TOO_MUCH = "fail transfer {:from 0 :to 1 :amount 5} :error :insufficient-funds"
 )
 def test_sequential_histories(tmp_path: Path, model: str, operations: str, answer: str) -> None:
     (path := tmp_path / "history.edn").write_text(edn_of(operations))
-    assert judge_history(path, model=model).answer == answer
+    assert judge_history(path, model=model).verdict == answer
 
 
 @pytest.mark.parametrize(
@@ -52,14 +52,14 @@ def test_sequential_histories(tmp_path: Path, model: str, operations: str, answe
         ("0 :fail :read [7 nil] :not-found", "reject"),
         ("0 :fail :read [7 :not-found]", "reject"),
         ("0 :fail :read :not-found", "reject"),
-        ("0\t:fail\t:read\t[7 nil]\tleader not-found", "undecided"),
-        ("0 :fail :read :timed-out", "undecided"),
+        ("0\t:fail\t:read\t[7 nil]\tleader not-found", "inconclusive"),
+        ("0 :fail :read :timed-out", "inconclusive"),
     ],
 )
 def test_reasons_in_a_log(tmp_path: Path, failure: str, answer: str) -> None:
     lines = ["0 :invoke :write [7 1]", "0 :ok :write [7 1]", "0 :invoke :read [7 nil]", failure]
     (path := tmp_path / "history.txt").write_text("\n".join(lines))
-    assert judge_history(path).answer == answer
+    assert judge_history(path).verdict == answer
 
 
 @pytest.mark.parametrize("model", ["etcd", "keyvalue"])
@@ -83,7 +83,7 @@ def test_reasons_in_json(
         {"type": "fail", "process": 0, "f": function, "error": error},
     ]
     (path := tmp_path / "history.jsonl").write_text("\n".join(map(json.dumps, events)))
-    assert judge_history(path, model=model).answer == answer
+    assert judge_history(path, model=model).verdict == answer
 
 
 @given(st.lists(st.tuples(st.integers(0, 1), st.integers(1, 3), st.booleans()), max_size=4))

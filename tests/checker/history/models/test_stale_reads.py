@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof.cli import main
-from raftproof.conformance import UnreadableError
+from raftproof.errors import FormatError
 from raftproof.history import ClientEvent, judge_history
 from raftproof.history.values import ResultAtRevision, to_hashable
 from tests.checker.history.formats.test_readers import json_of
@@ -62,11 +62,11 @@ TABLE = [
 
 @pytest.mark.parametrize(("model", "events", "answer"), TABLE)
 def test_the_verdict(model: str, events: list[ClientEvent], answer: str) -> None:
-    assert judge_history(events, model=model).answer == answer
+    assert judge_history(events, model=model).verdict == answer
 
 
 def test_a_write_cannot_be_stale() -> None:
-    with pytest.raises(UnreadableError, match="only a read may be stale"):
+    with pytest.raises(FormatError, match="only a read may be stale"):
         judge_history([ClientEvent("invoke", 0, "write", value=1, is_stale=True)])
 
 
@@ -88,5 +88,5 @@ def test_the_verdict_is_that_of_trying_everything(name: str, seed: int, operatio
     for event in events:
         event.is_stale = event.function in ("read", "get", "list") and random.random() < 0.7
     calls = [replace(call, invoked=-1) if call.is_stale else call for call in calls_of(events)]
-    is_rejected = judge_history(events, model=world.model).answer == "reject"
+    is_rejected = judge_history(events, model=world.model).verdict == "reject"
     assert is_rejected != is_linearizable_by_keys(world.model, calls)

@@ -142,8 +142,8 @@ def compared(model: str, level: str, seed: int, size: int) -> str:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
         is_allowed = is_linearizable(model, calls)
-    assert judgement.answer == (answer_without_violation(judgement) if is_allowed else "reject"), str(judgement)
-    return judgement.answer
+    assert judgement.verdict == (answer_without_violation(judgement) if is_allowed else "reject"), str(judgement)
+    return judgement.verdict
 
 
 CASES = [(model, "linearizable") for model in EMPTY] + [(m, level) for m in TRANSACTIONS for level in ISOLATION_LEVELS]
@@ -174,7 +174,7 @@ def test_orders_of_writes_that_need_backtracking(level: str) -> None:
             events += [ClientEvent(kind, process, "txn", value=value, result=value) for kind in ("invoke", "ok")]
         events.sort(key=lambda event: (event.type, event.process))
         judgement = judge_history(events, model="rw-register", consistency=level)
-        assert judgement.answer == ("accept" if can_commit(level, judgement.history.calls, [], [{}]) else "reject")
+        assert judgement.verdict == ("accept" if can_commit(level, judgement.history.calls, [], [{}]) else "reject")
 
 
 @pytest.mark.parametrize(("model", "level"), [*CASES, ("counter", "invariants"), ("queue", "invariants")])

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.export import specification_text, tla_config, tla_module
 from raftproof.prove.export.contents import argument_names, definitions, groups, variables
 from raftproof.prove.export.markdown import Document
@@ -140,7 +140,7 @@ def test_names_of_operators() -> None:
 
 @pytest.mark.parametrize("name", ["", "two words", "a-b", "1st"])
 def test_a_module_needs_a_name_of_tla(name: str) -> None:
-    with pytest.raises(ModelError, match="not a valid name of a TLA"):
+    with pytest.raises(UsageError, match="not a valid name of a TLA"):
         tla_module(RAFT, name)
 
 

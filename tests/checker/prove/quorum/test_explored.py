@@ -6,7 +6,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ServerState
-from raftproof import explore
+from raftproof import check
 from raftproof.prove import check_quorum_rule
 from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.raft import Bounds, raft_properties, raft_system
@@ -49,7 +49,7 @@ def test_three_servers(election: str, commit: str, violates: str | None) -> None
     claims = tuple(claim for claim in raft_properties(bounds) if claim.name not in LEFT_OUT)
     if violates:
         claims = tuple(claim for claim in claims if claim.name == violates)
-    result = explore(raft_system(bounds, with_quorums(*sizes)), claims)
+    result = check(raft_system(bounds, with_quorums(*sizes)), claims)
     found = result.counterexample
     assert (found and found.violated) == violates
     assert result.verdict == ("violated" if violates else "holds")

@@ -5,7 +5,7 @@ import z3
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.prove.quorum.symbolic_int import Whole
 from tests.checker.prove.quorum.expressions import RULES, by_python
@@ -93,7 +93,7 @@ def test_the_formula_says_the_same(text: str, servers: int) -> None:
     ],
 )
 def test_what_is_no_rule_is_refused(text: str, says: str) -> None:
-    with pytest.raises(ModelError, match=says) as caught:
+    with pytest.raises(UsageError, match=says) as caught:
         RuleText(text)
     assert len(str(caught.value).splitlines()) == 1
 
@@ -104,7 +104,7 @@ def test_what_is_no_rule_is_refused(text: str, says: str) -> None:
 def test_any_text_is_a_rule_or_refused(text: str) -> None:
     try:
         value = RuleText(text)(3)
-    except (ModelError, ZeroDivisionError):
+    except (UsageError, ZeroDivisionError):
         return
     assert type(value) is int
 

@@ -9,7 +9,7 @@ import z3
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove import RuleResult, check_quorum_rule, queries
 from raftproof.prove.quorum.rule_sizes import sizes_of
 from raftproof.prove.quorum.rules import DisjointQuorums, Requirement
@@ -75,7 +75,7 @@ def test_an_unsafe_rule_is_refuted_in_the_smallest_cluster(
     assert found is not None
     assert (found.servers, set(found.first), set(found.second)) == (servers, first, second)
     assert result.tolerance is None
-    assert result.outcomes[0].status == "refuted"
+    assert result.outcomes[0].verdict == "refuted"
 
 
 def test_an_example_without_empty_sets_is_shown_too() -> None:
@@ -158,10 +158,10 @@ def test_different_rules_for_elections_and_commits(election: str | None, commit:
 
 def test_the_requirement_that_fails_is_named() -> None:
     twice = check_quorum_rule(fixed_members=True, election_rule="1", commit_rule="n")
-    assert [outcome.status for outcome in twice.outcomes] == ["refuted", "proved"]
+    assert [outcome.verdict for outcome in twice.outcomes] == ["refuted", "proved"]
     assert "Election Safety" in twice.outcomes[0].meaning
     lost = check_quorum_rule(fixed_members=True, election_rule="n // 2 + 1", commit_rule="n // 2")
-    assert [outcome.status for outcome in lost.outcomes] == ["proved", "refuted"]
+    assert [outcome.verdict for outcome in lost.outcomes] == ["proved", "refuted"]
     assert "Leader Completeness" in lost.outcomes[1].meaning
     assert len(check_quorum_rule(fixed_members=True, election_rule="n // 2 + 1").outcomes) == 1
 
@@ -188,7 +188,7 @@ def test_the_tolerance_of_flexible_quorums() -> None:
     ],
 )
 def test_what_is_no_rule_is_refused(rule: Any, says: str) -> None:
-    with pytest.raises(ModelError) as caught:
+    with pytest.raises(UsageError) as caught:
         check_quorum_rule(rule)
     assert says in str(caught.value)
 
@@ -228,7 +228,7 @@ def looks_at_its_type_far_away(n: Any) -> Any:
     ],
 )
 def test_a_function_that_cannot_be_followed_is_refused(rule: Any, says: str) -> None:
-    with pytest.raises(ModelError, match=says):
+    with pytest.raises(UsageError, match=says):
         check_quorum_rule(rule)
 
 
@@ -241,7 +241,7 @@ def test_functions_are_rules() -> None:
 
 
 def test_one_rule_or_two() -> None:
-    with pytest.raises(ModelError, match="one rule for both"):
+    with pytest.raises(UsageError, match="one rule for both"):
         check_quorum_rule("n", commit_rule="n")
 
 
@@ -311,7 +311,7 @@ def test_no_verdict_on_any_rule_is_wrong(rule: str) -> None:
     with patch.object(queries, "RESOURCES_PER_QUERY", 200_000):
         try:
             result = check_quorum_rule(rule)
-        except ModelError as error:
+        except UsageError as error:
             refused = str(error)
         else:
             compare(result, rule, rule)

@@ -9,7 +9,7 @@ import z3
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove.quorum.symbolic_int import Truth, Whole, chosen
 
 ARITHMETIC = [operator.add, operator.sub, operator.mul, operator.floordiv, operator.mod]
@@ -106,5 +106,5 @@ def test_what_is_not_reached_need_not_exist(left: int, right: int) -> None:
     ],
 )
 def test_what_needs_to_know_the_number_is_refused(use: Callable[[Any], Any], says: str) -> None:
-    with pytest.raises(ModelError, match=says):
+    with pytest.raises(UsageError, match=says):
         use(Whole(a))

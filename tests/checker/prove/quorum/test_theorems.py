@@ -7,7 +7,7 @@ from typing import Any, cast
 import pytest
 import z3
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove import Outcome, prove_quorums, queries, verdict_of
 from raftproof.prove.queries import Query, Theorem, ask, follow
 from raftproof.prove.quorum.theorems import (
@@ -38,13 +38,13 @@ def statuses(monkeypatch: pytest.MonkeyPatch, **functions: Callable[..., Any]) -
     """Return what becomes of the theorems if these functions of the specification are replaced."""
     for name, function in functions.items():
         monkeypatch.setattr(quorum, name, function)
-    return {outcome.name: outcome.status for outcome in prove_quorums()}
+    return {outcome.name: outcome.verdict for outcome in prove_quorums()}
 
 
 def test_every_theorem_is_proved() -> None:
     outcomes = prove_quorums()
     assert [outcome.name for outcome in outcomes] == ALL
-    assert {outcome.status for outcome in outcomes} == {"proved"}
+    assert {outcome.verdict for outcome in outcomes} == {"proved"}
     assert verdict_of(outcomes) == "proved"
     for outcome in outcomes:
         assert outcome.source
@@ -67,8 +67,8 @@ def test_a_wrong_majority_is_refuted(
     majority: Callable[[Any], Any], refuted: set[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     found = statuses(monkeypatch, majority=majority)
-    assert {name for name, status in found.items() if status == "refuted"} == refuted
-    assert {name for name, status in found.items() if status == "unknown"} == set()
+    assert {name for name, verdict in found.items() if verdict == "refuted"} == refuted
+    assert {name for name, verdict in found.items() if verdict == "inconclusive"} == set()
 
 
 @pytest.mark.parametrize("wrong", [lambda n: n // 2, lambda n: n - n // 2, lambda n: 0 * n])
@@ -104,7 +104,7 @@ def test_the_witness_of_a_two_server_change() -> None:
 
 
 def test_a_majority_that_looks_at_the_number_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
-    with pytest.raises(ModelError, match="branches on n"):
+    with pytest.raises(UsageError, match="branches on n"):
         statuses(monkeypatch, majority=lambda n: n // 2 + 1 if n > 3 else n)
 
 
@@ -124,11 +124,11 @@ def test_only_unsat_counts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(queries, "RESOURCES_PER_QUERY", 100)
     x, y, z = z3.Ints("x y z")
     hard = Query("a sum of two cubes", x * x * x + y * y * y != z * z * z, (x > 0, y > 0, z > 0))
-    assert ask(hard).status == "unknown"
+    assert ask(hard).verdict == "inconclusive"
     found = follow([hard])
-    assert found.status == "unknown"
+    assert found.verdict == "inconclusive"
     assert "gave up" in found.detail
-    outcome = Outcome("name", "meaning", "source", found.status, 0.0, found.detail)
+    outcome = Outcome("name", "meaning", "source", found.verdict, 0.0, found.detail)
     assert verdict_of([outcome]) == "inconclusive"
     assert verdict_of([]) == "inconclusive"
 
@@ -141,7 +141,7 @@ def test_an_argument_ends_where_it_fails() -> None:
             asked.append(number)
             yield Query(f"number {number}", z3.IntVal(number) != 1)
 
-    assert follow(queries()).status == "refuted"
+    assert follow(queries()).verdict == "refuted"
     assert asked == [0, 1]
 
 

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.model import ModelError
+from raftproof.errors import UsageError
 from raftproof.prove import check_weights
 
 Sets = list[frozenset[int]]
@@ -75,12 +75,12 @@ def test_weights_that_do_not_fit(rule: str) -> None:
     ],
 )
 def test_what_makes_no_sense_is_refused(weights: Any, rule: str | None, says: str) -> None:
-    with pytest.raises(ModelError, match=says.replace("(", r"\(").replace(")", r"\)")):
+    with pytest.raises(UsageError, match=says.replace("(", r"\(").replace(")", r"\)")):
         check_weights(weights, rule)
 
 
 def test_one_rule_or_two() -> None:
-    with pytest.raises(ModelError, match="one rule for both"):
+    with pytest.raises(UsageError, match="one rule for both"):
         check_weights([1], "n", commit_rule="n")
 
 

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.model import ModelError
+from raftproof.errors import FormatError
 from raftproof.prove import prove_raft
 from raftproof.prove.safety.induction import every_action_happens, theorems
 from raftproof.prove.safety.obligations import Obligation, obligations
@@ -60,7 +60,7 @@ def test_every_obligation_belongs_to_one_theorem() -> None:
 def test_the_proof_as_stored() -> None:
     """The stored proofs work as they are, but for a very few: Z3's ways depend on what it was asked before."""
     stored, proof = load_certificate(), prove_raft(load_certificate())
-    assert {outcome.status for outcome in proof.outcomes} == {"proved"}
+    assert {outcome.verdict for outcome in proof.outcomes} == {"proved"}
     assert proof.outcomes[-1].name == "Every action happens"
     assert proof.found.keys() == stored.keys()
     assert sum(found != stored[key] for key, found in proof.found.items()) <= len(stored) // 100
@@ -69,7 +69,7 @@ def test_the_proof_as_stored() -> None:
 @pytest.mark.thorough
 def test_the_proof_from_nothing() -> None:
     proof = prove_raft({})
-    assert {outcome.status for outcome in proof.outcomes} == {"proved"}
+    assert {outcome.verdict for outcome in proof.outcomes} == {"proved"}
     assert set(proof.found) == {obligation.key for obligation in OBLIGATIONS}
 
 
@@ -123,7 +123,7 @@ def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
 def test_what_does_not_follow_is_refuted_by_a_state() -> None:
     proof = prove_raft(load_certificate(), replace(only(), derived=(), safety=(FALSE_CLAIMS[1],)))
     outcome = next(outcome for outcome in proof.outcomes if outcome.name == "No Leader")
-    assert outcome.status == "refuted"
+    assert outcome.verdict == "refuted"
     assert "\n  leader: s0\n" in outcome.counterexample
 
 
@@ -133,7 +133,7 @@ def test_a_derived_claim_that_is_false_is_refuted_by_a_state() -> None:
     """Without the invariant that it rests on, committed entries may be missing from a later leader's log."""
     invariants = tuple(claim for claim in RAFT.invariants if claim.name != "Committers Acknowledged")
     outcome = prove_raft(load_certificate(), replace(only(), invariants=invariants, safety=())).outcomes[1]
-    assert outcome.status == "refuted"
+    assert outcome.verdict == "refuted"
     assert outcome.detail == 'it does not follow: "Leaders Have What Is Committed"'
 
 
@@ -143,10 +143,10 @@ def test_an_invariant_that_is_not_one_leaves_safety_unproved() -> None:
     """A false conjunct among the invariants could prove anything; so nothing that follows from it counts."""
     specification = only("BecomeLeader", "Timeout")
     proof = prove_raft(load_certificate(), replace(specification, invariants=(*RAFT.invariants, FALSE_CLAIMS[1])))
-    status = {outcome.name: outcome.status for outcome in proof.outcomes}
-    assert status["BecomeLeader preserves the invariant"] == "refuted"
-    assert status["Timeout preserves the invariant"] == "proved"
-    assert {status[claim.name] for claim in (*RAFT.safety, *RAFT.steps)} == {"unknown"}
+    verdict = {outcome.name: outcome.verdict for outcome in proof.outcomes}
+    assert verdict["BecomeLeader preserves the invariant"] == "refuted"
+    assert verdict["Timeout preserves the invariant"] == "proved"
+    assert {verdict[claim.name] for claim in (*RAFT.safety, *RAFT.steps)} == {"inconclusive"}
 
 
 def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -> None:
@@ -154,7 +154,7 @@ def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -
     outcome = prove_raft(
         load_certificate(), replace(only(), derived=(), safety=(), invariants=(*RAFT.invariants, claim))
     ).outcomes[0]
-    assert outcome.status == "refuted"
+    assert outcome.verdict == "refuted"
     assert outcome.detail == 'the initial state breaks "Somebody Leads"'
     assert outcome.counterexample.startswith("The initial state of 1 server:")
 
@@ -168,7 +168,7 @@ def test_a_lemma_that_is_false_stops_the_proof_of_its_action(monkeypatch: pytest
     outcome = next(
         o for o in prove_raft(load_certificate(), specification).outcomes if o.name.startswith("ClientRequest")
     )
-    assert outcome.status == "unknown"
+    assert outcome.verdict == "inconclusive"
     assert '"wrong"' in outcome.detail
 
 
@@ -177,7 +177,7 @@ def test_a_guard_that_excludes_everything_is_no_proof() -> None:
     action = RAFT.action("BecomeLeader")
     never = RAFT.with_action(replace(action, guard={**action.guard, "never": FALSE}))
     outcome = every_action_happens(never)
-    assert outcome.status == "unknown"
+    assert outcome.verdict == "inconclusive"
     assert "'never' is false" in outcome.detail
 
 
@@ -185,7 +185,7 @@ def test_hypotheses_that_contradict_each_other_are_no_proof() -> None:
     """From them everything follows. But they are false of what is executed."""
     axiom = Claim("False", for_all([n], ~(n == n)), "Never true.")
     outcome = every_action_happens(replace(RAFT, axioms=(*RAFT.axioms, axiom)))
-    assert outcome.status == "refuted"
+    assert outcome.verdict == "refuted"
     assert outcome.detail == "false in a state that is reached: False"
 
 
@@ -230,24 +230,24 @@ def test_a_wrong_guard_written_into_the_specification(
     assert f"  {broken}: " in done.stdout
     found = json.loads((tmp_path / "proof.json").read_text(encoding="utf-8"))
     assert found["verdict"] == "refuted"
-    status = {theorem["name"]: theorem["status"] for theorem in found["theorems"]}
-    assert status[f"{action} preserves the invariant"] == "refuted"
-    assert status["Election Safety"] == "unknown"
+    verdict = {theorem["name"]: theorem["status"] for theorem in found["theorems"]}
+    assert verdict[f"{action} preserves the invariant"] == "refuted"
+    assert verdict["Election Safety"] == "inconclusive"
 
 
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "is not a certificate"),
-        ("[]", "is not a certificate"),
+        ("", "not a certificate"),
+        ("[]", "not a certificate"),
         ('{"schema": "x", "solver": "", "proofs": {}}', "has schema 'x'"),
-        ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "is not a certificate"),
+        ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "not a certificate"),
     ],
 )
 def test_what_is_no_certificate(text: str, says: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "certificate.json"
     file.write_text(text)
-    with pytest.raises(ModelError, match=says):
+    with pytest.raises(FormatError, match=says):
         load_certificate(file)
     assert main(["prove", "raft", "--certificate", str(file)]) == 2
     assert len(capsys.readouterr().err.splitlines()) == 1

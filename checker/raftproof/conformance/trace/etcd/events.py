@@ -138,7 +138,7 @@ DECODER = msgspec.json.Decoder(EtcdLogLine)
 
 
 def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
-    """Return an event. `names` has the known ones. Raises UnreadableError for an invalid line."""
+    """Return an event. `names` has the known ones. Raises FormatError for an invalid line."""
     try:
         line = DECODER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:

@@ -12,7 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from raftproof.conformance.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
-from raftproof.conformance.trace.network import UndecidedError
+from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
 from raftproof.refinement.log import Log
 from raftproof.refinement.server import Server
@@ -88,7 +88,7 @@ class EtcdServer(msgspec.Struct):
 
     def record(self, alternatives: list[Alternative]) -> None:
         if len(alternatives) > MAX_ALTERNATIVES:
-            raise UndecidedError(f"server {self.name} may be in more than {MAX_ALTERNATIVES} states")
+            raise InconclusiveError(f"server {self.name} may be in more than {MAX_ALTERNATIVES} states")
         self.alternatives = alternatives
         self.number += 1
         if self.phase == "bootstrap":

@@ -27,7 +27,7 @@ from raftproof.conformance.trace.etcd.events import (
 )
 from raftproof.conformance.trace.etcd.messages import ANSWERED_BY, require_fields, respond, send_request
 from raftproof.conformance.trace.etcd.node import Alternative, EtcdServer, PendingMessage, apply_to_each, require_match
-from raftproof.conformance.trace.network import NETWORKS, UndecidedError
+from raftproof.conformance.trace.network import NETWORKS, InconclusiveError
 from raftproof.conformance.trace.properties import SafetyProperties
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
@@ -101,7 +101,7 @@ class EtcdJudge:
         return alternatives[0].server.log if alternatives else Log()
 
     def line(self, lines: Lines, text: str) -> Rejection | None:
-        """Judge the event in a line. Raises UnreadableError if it is invalid, UndecidedError if it cannot be judged."""
+        """Judge the event in a line. Raises FormatError if it is invalid, InconclusiveError if it cannot be judged."""
         event = read_event(lines, text, HANDLERS)
         node = self._nodes.get(event.nid)
         before = node.alternatives[0].server if node else None
@@ -125,7 +125,7 @@ class EtcdJudge:
             self._init(event, node)
             return
         if node is None and not self._nodes:
-            raise UndecidedError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
+            raise InconclusiveError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
         if node is None:
             raise Refused("Restart", f"the first event of a server must be {INIT_STATE}")
         if event.name not in PHASES.get(node.phase, HANDLERS):
@@ -162,12 +162,12 @@ class EtcdJudge:
             raise Refused("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
         if node is None:
             if event.log or event.state.commit:
-                raise UndecidedError(f"server {event.nid} starts with a log of {event.log} entries of unknown terms")
+                raise InconclusiveError(f"server {event.nid} starts with a log of {event.log} entries of unknown terms")
             self._nodes[event.nid] = EtcdServer(event.nid, self._actions)
             return
         on_disk = node.on_disk(event.log)
         if not on_disk and node.has_forgotten:
-            raise UndecidedError(f"server {event.nid} restarts from a state that is too old to be remembered")
+            raise InconclusiveError(f"server {event.nid} restarts from a state that is too old to be remembered")
         if not on_disk:
             ends = sorted({one.server.log.last for _, possible in node.versions for one in possible})
             known = ", ".join(map(str, ends[:5])) + (", ..." if len(ends) > 5 else "")
@@ -291,7 +291,7 @@ class EtcdJudge:
             raise Refused("ClientRequest", f"the log grows by {grown}, but {proposed} entries were proposed")
         places = list(combinations(range(grown), len(changes)))
         if len(places) > MAX_ORDERS:
-            raise UndecidedError(f"{len(changes)} membership changes among {grown} entries at once")
+            raise InconclusiveError(f"{len(changes)} membership changes among {grown} entries at once")
         orders = []
         for chosen in places:
             entries = [LogEntry(term)] * grown
@@ -475,7 +475,7 @@ class EtcdJudge:
                 raise Refused("Network", "it responds, but has received no request")
         found = apply_to_each(possible, after)
         if len(sent) > 1:
-            raise UndecidedError("the trace does not show which entries are sent")
+            raise InconclusiveError("the trace does not show which entries are sent")
         return found, next(iter(sent))
 
     def _record_sent(self, node: EtcdServer, message: EtcdMessage, append: Append | None) -> None:
