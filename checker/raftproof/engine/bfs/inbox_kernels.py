@@ -15,8 +15,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.jit.kernel import kernel, part
-from raftproof.engine.tables.kernels import CHANGE, DISABLED, OPEN, REACT, UNKNOWN, ask, wait
+from raftproof.engine.jit.kernel import inline, kernel
+from raftproof.engine.tables.kernels import CHANGE, DISABLED, OPEN, REACT, UNKNOWN, record_miss, wait
 from raftproof.engine.tables.row_kernels import EMPTY, get, hash_of, home_of, put
 
 SET, MULTISET, QUEUES = 0, 1, 2
@@ -59,13 +59,13 @@ class Options(NamedTuple):
     counts: np.ndarray
 
 
-@part
+@inline
 def operation(inbox, operand, kind):
     """Return the key of an operation on an inbox: ADD or REMOVE a message, or RENAME."""
     return (np.int64(inbox) << 32) | (np.int64(operand) << 2) | kind
 
 
-@part
+@inline
 def deliverable(inboxes, inbox, position):
     """Return whether the message at a position is deliverable and differs from the one before."""
     if inboxes.kind == SET or position == 0:
@@ -205,7 +205,7 @@ def list_options(node, inbox, local, inboxes, lossy, options, questions):
     end = options.counts[0]
     known, inputs = True, local.input_starts[node]
     if inputs == UNKNOWN:
-        known = ask(questions, OPEN, node)
+        known = record_miss(questions, OPEN, node)
     else:
         for position in range(inputs, inputs + local.input_counts[node]):
             options.items[end, 0], options.items[end, 1] = local.input_steps[position], inbox
@@ -216,13 +216,13 @@ def list_options(node, inbox, local, inboxes, lossy, options, questions):
         if not deliverable(inboxes, inbox, position) or (step == DISABLED and not lossy):
             continue
         if step == UNKNOWN:
-            known = ask(questions, REACT, (np.int64(node) << 32) | message)
+            known = record_miss(questions, REACT, (np.int64(node) << 32) | message)
             continue
         rest = inbox
         if inboxes.kind != SET:
             rest = np.int64(get(inboxes.keys, inboxes.values, operation(inbox, message, REMOVE)))
             if rest < 0:
-                known = ask(questions, CHANGE, operation(inbox, message, REMOVE))
+                known = record_miss(questions, CHANGE, operation(inbox, message, REMOVE))
                 continue
         if lossy:
             options.items[end, 0], options.items[end, 1] = LOST, rest

@@ -5,7 +5,7 @@ from typing import NamedTuple
 import numpy as np
 
 from raftproof.engine.bfs.inbox_kernels import ADD, COUNT, COUNT_BITS, LOST, RENAME, Inboxes, Options, operation
-from raftproof.engine.jit.kernel import kernel, part, read_ahead
+from raftproof.engine.jit.kernel import inline, kernel, read_ahead
 from raftproof.engine.tables.kernels import *
 from raftproof.engine.tables.row_kernels import EMPTY, find_row, get, hash_of, home_of, put_row, scattered
 
@@ -53,7 +53,7 @@ class Output(NamedTuple):
     sources: np.ndarray  # position of each row's source among the expanded states
     order: np.ndarray
     starts: np.ndarray
-    questions: Questions
+    questions: CacheMisses
     counts: np.ndarray
     work: Work
     options: np.ndarray  # scratch space: the options of each process, in each state of a block
@@ -103,7 +103,7 @@ def expand(states, networks, own, todo, model, output):
     sort_by_shard(output)
 
 
-@part
+@inline
 def find_options(states, networks, todo, block, stop, model, output):
     """Find the options of all processes in a block of states, and prefetch the data about them.
 
@@ -121,7 +121,7 @@ def find_options(states, networks, todo, block, stop, model, output):
         for pid in range(processes):
             found = get(options.keys, options.values, options_key(states[todo[position]], pid, networks, model))
             if found == EMPTY:
-                ask(output.questions, OPTIONS, options_key(states[todo[position]], pid, networks, model))
+                record_miss(output.questions, OPTIONS, options_key(states[todo[position]], pid, networks, model))
             output.options[position - block, pid] = found
             read_ahead(options.items, (found >> COUNT_BITS) * 2)
     for position in range(block, stop):
@@ -129,13 +129,13 @@ def find_options(states, networks, todo, block, stop, model, output):
             fetch_moves(output.options[position - block, pid], states[todo[position]], networks, model)
 
 
-@part
+@inline
 def options_key(state, pid, networks, model):
     node = np.int64(model.combinations.rows[state >> 32, pid])
     return (node << 32) | networks[state & 0xFFFFFFFF, pid]
 
 
-@part
+@inline
 def fetch_moves(found, state, networks, model):
     """Prefetch the table entries for the options of a process."""
     local, moves, inboxes = model.local, model.combinations, model.inboxes
@@ -167,7 +167,7 @@ def write_initial(combination, inboxes, orbit, output):
     sort_by_shard(output)
 
 
-@part
+@inline
 def take_options(found, pid, processes, model, output, work, source):
     """Take all options of a process; return False if an answer is missing."""
     if found == EMPTY:
@@ -185,7 +185,7 @@ def take_options(found, pid, processes, model, output, work, source):
     return known
 
 
-@part
+@inline
 def take(step, processes, model, output, work, source):
     """Take a step; return False if an answer is missing.
 
@@ -195,7 +195,7 @@ def take(step, processes, model, output, work, source):
     key = (source.combination << 32) | step
     move = get(combinations.keys, combinations.values, key)
     if move == EMPTY:
-        return ask(output.questions, MOVE, key)
+        return record_miss(output.questions, MOVE, key)
     if move == FORBIDDEN:
         return True
     start = local.steps[step, FIRST_SEND]
@@ -205,13 +205,13 @@ def take(step, processes, model, output, work, source):
         key = operation(work.after[pid], message, ADD)
         inbox = get(model.inboxes.keys, model.inboxes.values, key)
         if inbox < 0:
-            return ask(output.questions, CHANGE, key)
+            return record_miss(output.questions, CHANGE, key)
         work.after[pid] = inbox
     renaming = move & ((1 << RENAMING_BITS) - 1)
     return emit(move >> RENAMING_BITS, renaming, processes, model, output, work, source)
 
 
-@part
+@inline
 def emit(combination, renaming, processes, model, output, work, source):
     """Write a successor, under its least name, to the output; return False without an answer.
 
@@ -249,7 +249,7 @@ def emit(combination, renaming, processes, model, output, work, source):
     return True
 
 
-@part
+@inline
 def least_network(combination, renaming, ties, processes, model, output, work):
     """Write the least renaming of `work.after` that fits the combination to `work.best`.
 
@@ -276,18 +276,18 @@ def least_network(combination, renaming, ties, processes, model, output, work):
     return found
 
 
-@part
+@inline
 def rename_network(renaming, processes, model, output, row, renamed):
     for pid in range(processes):
         key = operation(row[pid], renaming, RENAME)
         inbox = get(model.inboxes.keys, model.inboxes.values, key)
         if inbox < 0:
-            return ask(output.questions, CHANGE, key)
+            return record_miss(output.questions, CHANGE, key)
         renamed[model.local.permutations[renaming, pid]] = inbox
     return True
 
 
-@part
+@inline
 def sort_by_shard(output):
     """Sort the rows by shard, keeping the order of rows within a shard. The number of shards is a power of two."""
     rows, starts, shards = output.counts[0], output.starts, output.starts.size - 1
@@ -303,7 +303,7 @@ def sort_by_shard(output):
         output.order[starts[own]] = number
 
 
-@part
+@inline
 def find_state(slots, key, home):
     """Return the slot of a state, or the free slot where it belongs. `home` is its home slot."""
     slot = home

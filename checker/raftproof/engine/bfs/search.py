@@ -18,7 +18,7 @@ from raftproof.engine.jit.tiering import interpreting
 from raftproof.engine.result import Event, GlobalState
 from raftproof.engine.semantics import may_lose
 from raftproof.engine.tables.columns import Array, IntegerMap, questions
-from raftproof.engine.tables.kernels import CHANGE, OPTIONS, Questions
+from raftproof.engine.tables.kernels import CHANGE, OPTIONS, CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, fill_slots
 from raftproof.engine.tables.search import CHUNKS, Chunk, CompiledSearch
 from raftproof.engine.tables.transitions import BrokenStepError, Tables
@@ -220,7 +220,7 @@ class Options:
 
     def _answer(self, keys: Array) -> None:
 
-        def enter(keys: Array, first: int, questions: Questions) -> int:
+        def enter(keys: Array, first: int, questions: CacheMisses) -> int:
             local, inboxes = self._tables.local(), self._networks.arrays()
             return int(inbox_kernels.enter_options(keys, first, local, inboxes, self._lossy, self.arrays(), questions))
 

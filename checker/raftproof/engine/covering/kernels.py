@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.jit.kernel import kernel, part
+from raftproof.engine.jit.kernel import inline, kernel
 from raftproof.engine.tables.kernels import *
 from raftproof.engine.tables.row_kernels import EMPTY, WORD, add_bit, get, has_bit, hash_of, lowest_bit, put_row
 
@@ -78,7 +78,7 @@ class Output(NamedTuple):
     steps: np.ndarray
     renamings: np.ndarray
     counts: np.ndarray
-    questions: Questions
+    questions: CacheMisses
 
 
 class Work(NamedTuple):
@@ -90,7 +90,7 @@ class Work(NamedTuple):
     combination: np.ndarray
 
 
-@part
+@inline
 def words_of(model, row):
     return row.size // model.local.permutations.shape[1]
 
@@ -122,7 +122,7 @@ def expand_one(kept, shard, number, network, model, output):
         node = model.combinations.rows[kept.combinations[number], pid]
         start = local.input_starts[node]
         if start == UNKNOWN:
-            known = ask(output.questions, OPEN, np.int64(node))
+            known = record_miss(output.questions, OPEN, np.int64(node))
             continue
         for position in range(start, start + local.input_counts[node]):
             known &= take(local.input_steps[position], kept, shard, number, network, model, output)
@@ -134,7 +134,7 @@ def expand_one(kept, shard, number, network, model, output):
                 step = local.reactions[node, place]
                 if step == UNKNOWN:
                     message = model.mail.messages[pid * words * WORD + place]
-                    known = ask(output.questions, REACT, (np.int64(node) << 32) | message)
+                    known = record_miss(output.questions, REACT, (np.int64(node) << 32) | message)
                 elif step != DISABLED:
                     known &= take(step, kept, shard, number, network, model, output)
     return known
@@ -167,13 +167,13 @@ def take(step, kept, shard, number, network, model, output):
     return True
 
 
-@part
+@inline
 def move_of(combination, step, model, questions):
     """Return the effect of a step on a combination. If it is not computed yet, request it and return EMPTY."""
     key = (combination << 32) | step
     move = get(model.combinations.keys, model.combinations.values, key)
     if move == EMPTY:
-        ask(questions, MOVE, key)
+        record_miss(questions, MOVE, key)
     return move
 
 
@@ -227,7 +227,7 @@ def saturate(combination, model, work, questions):
             node = model.combinations.rows[combination, pid]
             start = local.input_starts[node]
             if start == UNKNOWN:
-                known = ask(questions, OPEN, np.int64(node))
+                known = record_miss(questions, OPEN, np.int64(node))
                 continue
             for position in range(start, start + local.input_counts[node]):
                 added = add_sends(combination, node, local.input_steps[position], model, network, questions)
@@ -241,7 +241,7 @@ def saturate(combination, model, work, questions):
                     step = local.reactions[node, place]
                     if step == UNKNOWN:
                         message = model.mail.messages[pid * words * WORD + place]
-                        known = ask(questions, REACT, (np.int64(node) << 32) | message)
+                        known = record_miss(questions, REACT, (np.int64(node) << 32) | message)
                     elif step != DISABLED:
                         added = add_sends(combination, node, step, model, network, questions)
                         known &= added != UNKNOWN
@@ -251,7 +251,7 @@ def saturate(combination, model, work, questions):
     return True
 
 
-@part
+@inline
 def add_sends(combination, node, step, model, network, questions):
     """Add the messages of a step that only sends; return the number of new ones, or UNKNOWN."""
     local, added = model.local, 0
@@ -273,13 +273,13 @@ def add_sends(combination, node, step, model, network, questions):
     return added
 
 
-@part
+@inline
 def renamings_of(combination, model):
     """Return the end of the renamings that may leave a combination unchanged."""
     return model.local.permutations.shape[0] if model.combinations.ties[combination] > 1 else 1
 
 
-@part
+@inline
 def is_stabiliser(combination, renaming, model, work):
     """Return whether a renaming leaves a combination unchanged."""
     if renaming == 0:
@@ -289,7 +289,7 @@ def is_stabiliser(combination, renaming, model, work):
     return compare(row, work.combination, row.size) == 0
 
 
-@part
+@inline
 def compare_with_closure(network, kept, number, is_smaller):
     """Return whether a network is a subset of a kept state's closure; without `is_smaller`, a superset."""
     words = kept.inboxes.shape[1]
@@ -331,7 +331,7 @@ def close(combination, model, work, questions):
         node = model.combinations.rows[combination, pid]
         entry = closures.entries[node, of_ghost]
         if entry == UNKNOWN:
-            known = ask(questions, CLOSE, (np.int64(node) << 32) | of_ghost)
+            known = record_miss(questions, CLOSE, (np.int64(node) << 32) | of_ghost)
             continue
         include(pid * words, words, closures.downs[closures.starts[entry]], work.closure)
         for word in range(pid * words, (pid + 1) * words):
@@ -344,7 +344,7 @@ def close(combination, model, work, questions):
     return known
 
 
-@part
+@inline
 def include(first, words, messages, network):
     for word in range(words):
         network[first + word] |= messages[word]
@@ -392,7 +392,7 @@ def leave_out_needless(combination, model, work):
                     inbox[word] &= ~(np.uint64(1) << np.uint64(place % WORD))
 
 
-@part
+@inline
 def is_needless(place, entry, closures, inbox):
     """Return whether the other messages in the inbox make a message irrelevant."""
     if closures.kinds[entry, place] == UNKNOWN:
@@ -419,7 +419,7 @@ def number_inboxes(network, kept, numbers):
         kept.counts[2] += numbers[pid] == kept.counts[2]
 
 
-@part
+@inline
 def keep(combination, row, kept, output, work):
     """Add `work.network` and `work.closure` to the kept states of a combination."""
     number = kept.counts[0]

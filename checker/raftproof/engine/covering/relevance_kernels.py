@@ -12,8 +12,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.jit.kernel import kernel, part
-from raftproof.engine.tables.kernels import REACT, UNKNOWN, ask
+from raftproof.engine.jit.kernel import inline, kernel
+from raftproof.engine.tables.kernels import REACT, UNKNOWN, record_miss
 from raftproof.engine.tables.row_kernels import add_bit, hash_of, put_row
 
 NOTHING = 0
@@ -79,19 +79,19 @@ def reach(node, of_ghost, graph, is_reached, reached):
     return count
 
 
-@part
+@inline
 def is_possible(notice, of_ghost, graph):
     """Return whether the scenario may still allow a step with this notice."""
     return notice < 0 or notice >= graph.is_possible.shape[1] or graph.is_possible[of_ghost, notice]
 
 
-@part
+@inline
 def effect_in(node, message, effects):
     least = effects.renamed_messages[message, effects.to_least[node]]
     return effects.table[effects.rows[node], effects.places[least]]
 
 
-@part
+@inline
 def notice_in(node, effect, effects, graph):
     notice = effects.notices[effect]
     if notice < 0 or notice >= graph.renamed_notices.shape[0]:
@@ -99,7 +99,7 @@ def notice_in(node, effect, effects, graph):
     return graph.renamed_notices[notice, effects.from_least[node]]
 
 
-@part
+@inline
 def is_among(word, renaming, effect, other_renaming, effects):
     """Return whether a renamed word of a reply is among the renamed words of an effect."""
     if effect == NOTHING or not effects.is_reply[effect]:
@@ -132,7 +132,7 @@ def ask_effects(reached, messages, effects, questions):
         for message in messages:
             if effect_in(node, message, effects) == UNKNOWN:
                 least = effects.renamed_messages[message, effects.to_least[node]]
-                known = ask(questions, REACT, (np.int64(effects.rows[node]) << 32) | least)
+                known = record_miss(questions, REACT, (np.int64(effects.rows[node]) << 32) | least)
     return known
 
 
@@ -176,7 +176,7 @@ def compare_kinds(reached, kinds, messages, effects, scratch):
                 add_all_of(kind, messages, effects, scratch, 1 + other)
 
 
-@part
+@inline
 def add_all_of(kind, messages, effects, scratch, down):
     """Add all messages of a kind to a row of bits."""
     for message in messages:

@@ -18,7 +18,7 @@ from raftproof.engine.result import Event
 from raftproof.engine.shrinking import saturate
 from raftproof.engine.symmetry import Permutation, compose, inverse
 from raftproof.engine.tables.columns import Array, Column, questions, resized, waiting, with_room
-from raftproof.engine.tables.kernels import Questions
+from raftproof.engine.tables.kernels import CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, WORD, fill_slots
 from raftproof.engine.tables.search import CHUNKS, Chunk, CompiledSearch
 from raftproof.engine.tables.transitions import BrokenStepError
@@ -108,7 +108,7 @@ class Antichains:
     def place(self, state: int) -> Place:
         return Place(*(int(self.columns[name][state]) for name in ("combinations", "parents", "steps", "renamings")))
 
-    def absorb(self, todo: Array, output: kernels.Output, model: kernels.Model, asked: Questions) -> None:
+    def absorb(self, todo: Array, output: kernels.Output, model: kernels.Model, asked: CacheMisses) -> None:
         """Keep the uncovered rows of an output; rows with missing answers wait in `asked`."""
         combinations = 1 + model.combinations.ties.size // kernels.SHARDS
         self._heads = with_room(self._heads, combinations, fill=kernels.NOBODY)

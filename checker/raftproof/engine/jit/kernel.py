@@ -68,7 +68,7 @@ def kernel(function: Function) -> Function:
     return Kernel(function, "cached")
 
 
-def part(function: Function) -> Function:
+def inline(function: Function) -> Function:
     """Inline a function into the kernels that call it.
 
     A real call passes all arrays of its arguments one by one, which takes longer than the function itself.

@@ -29,7 +29,7 @@ from raftproof.engine.simulation.scheduler import Faults
 from raftproof.engine.simulation.walks import Walk
 from raftproof.engine.symmetry import Symmetry, inverse
 from raftproof.engine.tables.columns import Column, Interner
-from raftproof.engine.tables.evaluator import PropertyJudge
+from raftproof.engine.tables.evaluator import PropertyEvaluator
 from raftproof.engine.tables.kernels import DISABLED, NOTICE
 from raftproof.engine.tables.transitions import FORBIDDEN, BrokenStepError, Tables
 from raftproof.errors import UsageError
@@ -173,7 +173,7 @@ class MergedJudge:
 
     def __init__(self, checked: Property, tables: Tables, node_sets: Sets, tick: Callable[[], None]) -> None:
         self.property, self._sets, self._tick = checked, node_sets, tick
-        self._judge = judge = PropertyJudge(checked, tables)
+        self._judge = judge = PropertyEvaluator(checked, tables)
         self._distinct = cache(lambda nodes: node_sets.of({*map(judge.states.representative, node_sets.values[nodes])}))
         self._ghost, self._finds_in = cache(judge.ghosts.representative), cache(self._evaluate)
         self._is_wanted = cache(self._ask)

@@ -7,7 +7,7 @@ from typing import Any, Generic, TypeVar
 
 import numpy as np
 
-from raftproof.engine.tables.kernels import CLOSE, Questions
+from raftproof.engine.tables.kernels import CLOSE, CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, get, move_entries, put
 from raftproof.model.equality import is_identical
 
@@ -132,12 +132,12 @@ class IntegerMap:
             self.keys, self.values = keys, values
 
 
-def questions(room: int, waiting: int) -> Questions:
+def questions(room: int, waiting: int) -> CacheMisses:
     """Return empty space for `room` questions and `waiting` items that wait for answers."""
-    return Questions(np.zeros((room, 2), np.int64), np.zeros(waiting, np.int64), np.zeros(2, np.int64))
+    return CacheMisses(np.zeros((room, 2), np.int64), np.zeros(waiting, np.int64), np.zeros(2, np.int64))
 
 
-def waiting(asked: Questions) -> Array:
+def waiting(asked: CacheMisses) -> Array:
     items: Array = asked.waiting[: asked.counts[1]].copy()
     return items
 
@@ -148,7 +148,7 @@ def distinct(numbers: Array) -> Array:
     return np.concatenate([ordered[:1], ordered[1:][ordered[1:] != ordered[:-1]]])
 
 
-def by_kind(asked: Iterable[Questions]) -> list[tuple[int, Array]]:
+def by_kind(asked: Iterable[CacheMisses]) -> list[tuple[int, Array]]:
     """Return the distinct questions of each kind, in order."""
     all_asked = np.concatenate([each.asked[: each.counts[0]] for each in asked])
     kinds = [(kind, distinct(all_asked[all_asked[:, 0] == kind, 1])) for kind in range(CLOSE + 1)]

@@ -68,7 +68,7 @@ class View:
         return value if self._view is None else int(self._number_of.array[value])
 
 
-class PropertyJudge:
+class PropertyEvaluator:
     """One property of process states, with the cached results of its predicate."""
 
     def __init__(self, checked: Property, tables: Tables) -> None:
@@ -129,12 +129,12 @@ class PropertyJudge:
         return self._said[key]
 
 
-class Judge:
+class CombinationEvaluator:
     """Judges combinations under all renamings, as predicates may depend on names."""
 
     def __init__(self, tables: Tables, monitor: Monitor) -> None:
         self._monitor = monitor
-        self._judges = [PropertyJudge(checked, tables) for checked in monitor.state_properties]
+        self._judges = [PropertyEvaluator(checked, tables) for checked in monitor.state_properties]
 
     def judge(self, combinations: Array, depth: int) -> Broken | None:
         """Judge combinations, given as rows; return one that breaks a property, if any."""

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.jit.kernel import kernel, part
+from raftproof.engine.jit.kernel import inline, kernel
 from raftproof.engine.tables.row_kernels import get, hash_of, put, put_row
 
 UNKNOWN, DISABLED = -1, -2
@@ -45,8 +45,8 @@ OPEN, REACT, OBSERVE, JUDGE, CHANGE, OPTIONS, MOVE, CLOSE = range(8)
 """
 
 
-class Questions(NamedTuple):
-    """Questions, as (kind, key), and the items that wait for answers. `counts`: both numbers.
+class CacheMisses(NamedTuple):
+    """CacheMisses, as (kind, key), and the items that wait for answers. `counts`: both numbers.
 
     If there is no room for a question, it is dropped: the waiting item will ask again.
     """
@@ -56,8 +56,8 @@ class Questions(NamedTuple):
     counts: np.ndarray
 
 
-@part
-def ask(questions, kind, key):
+@inline
+def record_miss(questions, kind, key):
     """Record a question. Always returns False, meaning that the answer is not known yet."""
     number = questions.counts[0]
     if number < questions.asked.shape[0]:
@@ -66,7 +66,7 @@ def ask(questions, kind, key):
     return False
 
 
-@part
+@inline
 def wait(questions, who):
     questions.waiting[questions.counts[1]] = who
     questions.counts[1] += 1
@@ -94,14 +94,14 @@ class Combinations(NamedTuple):
     scratch: np.ndarray  # three rows
 
 
-@part
+@inline
 def copy(row, target):
     """Copy a row into another. For so few numbers, a loop is faster than a slice."""
     for position in range(row.size):
         target[position] = row[position]
 
 
-@part
+@inline
 def compare(row, other, width):
     """Return a negative number, 0 or a positive one if `row` is less, equal or greater."""
     for position in range(width):
@@ -110,7 +110,7 @@ def compare(row, other, width):
     return 0
 
 
-@part
+@inline
 def rename_combination(renaming, local, row, renamed):
     processes = local.permutations.shape[1]
     for pid in range(processes):
@@ -163,13 +163,13 @@ def enter_moves(keys, first, local, table, questions):
             observed = (np.int64(row[processes]) << 32) | notice
             ghost = get(local.ghost_keys, local.ghost_values, observed)
             if ghost < 0:
-                ask(questions, OBSERVE, observed)
+                record_miss(questions, OBSERVE, observed)
                 wait(questions, key)
                 continue
             is_allowed = ghost != local.forbidden
             row[processes] = ghost
         if is_allowed and not local.steps[step, JUDGED]:
-            ask(questions, JUDGE, step)
+            record_miss(questions, JUDGE, step)
             wait(questions, key)
             continue
         row[local.steps[step, PROCESS]] = local.steps[step, AFTER]

@@ -6,12 +6,12 @@ are compared by all their items, so two different rows never share an index.
 
 import numpy as np
 
-from raftproof.engine.jit.kernel import kernel, part
+from raftproof.engine.jit.kernel import inline, kernel
 
 EMPTY = -1
 
 
-@part
+@inline
 def mixed(value):
     """Scatter the bits of a 64-bit number (the finaliser of MurmurHash3)."""
     value = np.uint64(value)
@@ -22,7 +22,7 @@ def mixed(value):
     return value ^ (value >> np.uint64(33))
 
 
-@part
+@inline
 def hash_of(row, start, stop):
     value = np.uint64(0x9E3779B97F4A7C15)
     for position in range(start, stop):
@@ -31,19 +31,19 @@ def hash_of(row, start, stop):
     return mixed(value)
 
 
-@part
+@inline
 def scattered(key):
     """Return a cheap hash of a 64-bit number; only the upper half is good, as `home_of` needs."""
     return np.uint64(key) * np.uint64(0x9E3779B97F4A7C15)
 
 
-@part
+@inline
 def home_of(value, size):
     """Return the home slot of a hash in a table of `size` slots."""
     return np.int64(((value >> np.uint64(32)) * np.uint64(size)) >> np.uint64(32))
 
 
-@part
+@inline
 def same(rows, index, row, start):
     """Return whether the row at `index` equals the items of `row` from `start` on."""
     for position in range(rows.shape[1]):
@@ -52,7 +52,7 @@ def same(rows, index, row, start):
     return True
 
 
-@part
+@inline
 def find_row(rows, slots, row, value):
     """Return the index of a row, or ~slot for its free slot. `value` is its hash."""
     slot = home_of(value, slots.size)
@@ -65,7 +65,7 @@ def find_row(rows, slots, row, value):
     return np.int64(~slot)
 
 
-@part
+@inline
 def put_row(rows, slots, count, row, value):
     """Return the index of a row; `count` if it was added. `value` is its hash."""
     index = find_row(rows, slots, row, value)
@@ -89,7 +89,7 @@ def fill_slots(rows, slots, count):
         slots[slot] = index
 
 
-@part
+@inline
 def get(keys, values, key):
     """Return the value of a key (never negative), EMPTY if it is absent."""
     slot = home_of(scattered(key), keys.size)
@@ -123,13 +123,13 @@ def move_entries(old_keys, old_values, keys, values):
 WORD = 64
 
 
-@part
+@inline
 def lowest_bit(word):
     """Return the position of the lowest set bit of a word, which must not be 0."""
     return count_bits((word & (~word + np.uint64(1))) - np.uint64(1))
 
 
-@part
+@inline
 def count_bits(word):
     word = word - ((word >> np.uint64(1)) & np.uint64(0x5555555555555555))
     word = (word & np.uint64(0x3333333333333333)) + ((word >> np.uint64(2)) & np.uint64(0x3333333333333333))
@@ -137,11 +137,11 @@ def count_bits(word):
     return np.int64((word * np.uint64(0x0101010101010101)) >> np.uint64(56))
 
 
-@part
+@inline
 def has_bit(row, bit):
     return (row[bit // WORD] >> np.uint64(bit % WORD)) & np.uint64(1) != 0
 
 
-@part
+@inline
 def add_bit(row, bit):
     row[bit // WORD] |= np.uint64(1) << np.uint64(bit % WORD)

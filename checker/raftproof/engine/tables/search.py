@@ -22,8 +22,8 @@ from raftproof.engine.shrinking import counterexample, shortened
 from raftproof.engine.symmetry import Symmetry
 from raftproof.engine.tables import kernels
 from raftproof.engine.tables.columns import Array, IntegerMap, waiting
-from raftproof.engine.tables.evaluator import Judge
-from raftproof.engine.tables.kernels import MOVE, Questions
+from raftproof.engine.tables.evaluator import CombinationEvaluator
+from raftproof.engine.tables.kernels import MOVE, CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, fill_slots
 from raftproof.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.model import Property, System
@@ -115,7 +115,7 @@ class Combinations:
 
     def _answer(self, moves: Array) -> None:
 
-        def enter(moves: Array, first: int, questions: Questions) -> int:
+        def enter(moves: Array, first: int, questions: CacheMisses) -> int:
             return int(kernels.enter_moves(moves, first, self._tables.local(), self.arrays(), questions))
 
         self._tables.enter_all(moves, enter, self._make_room)
@@ -168,7 +168,7 @@ class CompiledSearch:
         self.visited_all = False
         self.counterexample: Counterexample | None = None
         self._processes = len(system.processes)
-        self._judge = Judge(self.tables, self.monitor)
+        self._judge = CombinationEvaluator(self.tables, self.monitor)
         self._threads = Threads(workers)
         self._outputs: list[Any] = []
         self._compilation = Compilation(self.mode, self.budget)

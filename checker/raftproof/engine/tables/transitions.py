@@ -27,7 +27,7 @@ from raftproof.engine.tables.columns import (
     waiting,
     with_room,
 )
-from raftproof.engine.tables.kernels import JUDGE, OBSERVE, OPEN, REACT, Questions
+from raftproof.engine.tables.kernels import JUDGE, OBSERVE, OPEN, REACT, CacheMisses
 from raftproof.engine.tables.row_kernels import WORD
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Envelope, Network, NoticingScenario, Step, Value
@@ -205,13 +205,13 @@ class Tables:
 
     # Answers
 
-    def answer(self, asked: Iterable[Questions]) -> None:
+    def answer(self, asked: Iterable[CacheMisses]) -> None:
         """Answer questions. Raises BrokenStepError for a violating step."""
         for kind, about in by_kind(asked):
             self.answers[kind](about)
 
     def enter_all(
-        self, keys: Array, enter: Callable[[Array, int, Questions], int], make_room: Callable[[int], None]
+        self, keys: Array, enter: Callable[[Array, int, CacheMisses], int], make_room: Callable[[int], None]
     ) -> None:
         """Insert keys into another table, answering the questions that come up.
 
