@@ -11,7 +11,7 @@ from typing import Any
 from raftproof.verdict import Verdict
 
 UNSAFE_MEANS = (
-    "unsafe: the proof needs the condition, so a longer run may break a promise; --allow accepts only its own name"
+    "unsafe: the proof needs the condition, so a longer run may violate a property; --allow accepts only its own name"
 )
 
 
@@ -34,7 +34,7 @@ class Rejection:
 
 @dataclass(frozen=True)
 class Difference:
-    """A kind of events that the specification does not know, although no promise of Raft is broken.
+    """A kind of events that the specification does not know, although no property of Raft is violated.
 
     `first` is the first of them, `count` their number. `condition` is the name of the false condition, as `--allow`
     takes it. `is_unsafe`: the proof of Raft's safety needs this condition. `is_allowed`: the caller accepts them.
@@ -99,7 +99,7 @@ class Judgement:
     def _summary(self, counted: str) -> str:
         if self.rejection:
             return self.rejection.where
-        passed = f"no promise broken in {counted}" if self.differences else f"all {counted} are allowed"
+        passed = f"no property violated in {counted}" if self.differences else f"all {counted} are allowed"
         summary = self.why or passed
         names = [f"{one.condition} (allowed)" if one.is_allowed else one.condition for one in self.unsafe]
         return f"unsafe: {', '.join(names)}; {summary}" if names else summary
@@ -111,11 +111,11 @@ class Judgement:
         if rejection:
             yield f"  {rejection.event}"
             yield f"  breaks {rejection.rule}: {rejection.reason}"
-            for title, values in (("before", rejection.before), ("claimed", rejection.after)):
+            for title, values in (("before", rejection.before), ("reported", rejection.after)):
                 if values:
                     yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
             if self.checked:
-                yield f"  the {counted} before it " + ("break no promise" if self.differences else "are allowed")
+                yield f"  the {counted} before it " + ("violate no property" if self.differences else "are allowed")
         elif self.why:
             yield f"  {counted} were checked before that"
         if self.differences:

@@ -19,8 +19,8 @@ from raftproof.history.catalogue import FORMATS, MODELS
 from raftproof.history.judge import MAX_CONFIGURATIONS, ValueText, judge_history
 from raftproof.history.transactions import ISOLATION_LEVELS
 from raftproof.judgement import Judgement, document_of
+from raftproof.report.history_picture import page, require_picture
 from raftproof.report.history_picture import picture as picture_of
-from raftproof.report.history_picture import require_picture
 
 FORMAT_HELP = "; ".join(f"{name}: {form.title}" for name, form in FORMATS.items()) + ". [default: by the first line]"
 MODEL_HELP = f"Behaviour of a correct store: {', '.join(MODELS)}. [default: that of the format]"
@@ -101,10 +101,8 @@ def judge_file(file: str, /, **options: Any) -> HistoryJudgement:
 
 
 def draw(judgement: HistoryJudgement, path: Path) -> None:
-    from raftproof.report.web import page, recordings
-
     is_svg = path.suffix.lower() == ".svg"
-    write_file(path, picture_of(judgement) if is_svg else page.html(recordings.history_page(judgement)))
+    write_file(path, picture_of(judgement) if is_svg else page(judgement))
 
 
 def judge_all(files: Sequence[str], judge: Callable[[str], Judgement], is_quiet: bool) -> Iterator[FileReport]:

@@ -14,7 +14,7 @@ MAX_CONFIGURATIONS = 1 << 15
 """Limit for each search for a smaller explanation."""
 
 
-class SearchBudget:
+class LimitedSearcher:
     """The remaining budget for the explanation of a rejection, in configurations and operations."""
 
     def __init__(self, steps: ModelSteps, budget: Budget, left: int) -> None:
@@ -51,7 +51,7 @@ class Explanation:
     is_minimal: bool = False
 
 
-def first_impossible(part: HistoryPart, whole: SearchResult, budget: SearchBudget) -> Explanation:
+def first_impossible(part: HistoryPart, whole: SearchResult, budget: LimitedSearcher) -> Explanation:
     """Return the first event after which a part is not linearizable. `whole` is the search result for the whole part.
 
     That search passed all completions before `whole.blocked`, so the history up to there is linearizable. Every
@@ -78,7 +78,7 @@ def first_impossible(part: HistoryPart, whole: SearchResult, budget: SearchBudge
     return Explanation(part, ends[high], call, found_at_high, is_first)
 
 
-def explain(impossible: Explanation, budget: SearchBudget) -> Explanation:
+def explain(impossible: Explanation, budget: LimitedSearcher) -> Explanation:
     """Find a small set of operations whose outcomes make an event impossible.
 
     Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be

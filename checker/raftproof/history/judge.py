@@ -26,7 +26,7 @@ from raftproof.history.events import (
 )
 from raftproof.history.explanation import (
     Explanation,
-    SearchBudget,
+    LimitedSearcher,
     explain,
     first_impossible,
     initial_value_advice,
@@ -310,7 +310,7 @@ def with_search(
     if not (guide and all(found.linearizable for found in results)):
         results = search_all(groups, steps, budget, max_configurations)
     judged = tuple(zip(parts, results, strict=True))
-    explaining = SearchBudget(steps, budget, MAX_EXPLANATION_STEPS)
+    explaining = LimitedSearcher(steps, budget, MAX_EXPLANATION_STEPS)
     decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
     if impossible := [
         first_impossible(part, found, explaining) for part, found in judged if found.linearizable is False

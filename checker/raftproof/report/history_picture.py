@@ -1,10 +1,11 @@
 """Draw a history: operations as bars over time, one row for each process, and the moments when they took effect.
 
-The picture is an SVG for light and dark mode. `raftproof.report.web` draws the same scene as HTML.
+The picture is an SVG for light and dark mode. The HTML page has the same SVG, and the report.
 """
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from html import escape
 from itertools import groupby
 from pathlib import Path
 from typing import Any
@@ -58,6 +59,11 @@ class Scene:
 def picture(judgement: HistoryJudgement) -> str:
     """Return the content of an SVG file."""
     return ElementTree.tostring(svg_of(scene_of(judgement)), encoding="unicode") + "\n"
+
+
+def page(judgement: HistoryJudgement) -> str:
+    """Return the content of an HTML file: the picture, then the report."""
+    return f'<!doctype html>\n<meta charset="utf-8">\n{picture(judgement)}<pre>{escape(str(judgement))}</pre>\n'
 
 
 def require_picture(target: str | Path | None) -> None:

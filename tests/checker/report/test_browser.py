@@ -208,11 +208,6 @@ def test_a_system_of_ones_own(page: Page) -> None:
     [
         ("trace", "explorer {data}/traces/cases/29-restart-forgets-vote.jsonl --html {out}.html", "breaks"),
         ("etcd", "explorer {data}/traces/cases/00-base.ndjson --html {out}.html", "The trace is accepted"),
-        (
-            "history",
-            "judge history {data}/histories/stale-read.log --format jepsen --picture {out}.html",
-            "not linearizable",
-        ),
         ("lockstep", "judge lockstep --rules raftproof.raft.mutants:HalfRoundedDown --seed 1 --save {out}", "breaks"),
     ],
 )

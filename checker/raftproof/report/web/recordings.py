@@ -1,6 +1,5 @@
-"""Pages for the recordings of other implementations: traces, schedules of lockstep, and histories of clients."""
+"""Pages for the recordings of other implementations: traces, and schedules of lockstep."""
 
-import re
 from collections import defaultdict, deque
 from collections.abc import Hashable
 from contextlib import suppress
@@ -14,12 +13,9 @@ from raftproof.conformance.trace.etcd.validator import EtcdJudge
 from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.conformance.trace.validator import STEP, StepJudge, without_id
 from raftproof.errors import UsageError
-from raftproof.history import HistoryJudgement
-from raftproof.history.events import process_text
 from raftproof.judgement import Rejection
 from raftproof.refinement import steps as trace
 from raftproof.refinement.log import Log, LogEntry
-from raftproof.report.history_picture import scene_of
 from raftproof.report.web.page import Arrow, Note, Page, PageStep, Picture
 from raftproof.report.web.sentences import add_sentence, message_text
 
@@ -29,8 +25,8 @@ MAX_STEPS, MAX_ENTRIES, MAX_SERVERS = 300, 10, 50
 EMPTY = Picture("follower", 0)
 
 
-def natural_order(name: Hashable) -> tuple[int, str]:
-    return len(process_text(name)), process_text(name)
+def natural_order(name: str) -> tuple[int, str]:
+    return len(name), name
 
 
 class JudgedStep(NamedTuple):
@@ -175,50 +171,4 @@ def schedule_page(saved: SavedSchedule) -> Page:
         page.paragraphs.append(saved.reason)
     else:
         add_rejection(page, saved.rule, saved.reason)
-    return page
-
-
-def history_page(judgement: HistoryJudgement) -> Page:
-    """Return a history: a lane for each client, and a bar for each operation that may have had an effect."""
-    scene = scene_of(judgement)
-    order = {call.number: place for place, call in enumerate(scene.order, 1)}
-    marked = {*order, *scene.needed, scene.impossible}
-    calls = [call for call in scene.calls if call.completed is not None or call.number in marked or not order]
-    clients = sorted({call.process for call in calls}, key=natural_order)
-    level = judgement.consistency
-    words = ("is", "is not") if level.endswith("able") else ("keeps", "breaks")
-    title = {"accept": f"{words[0]} {level}", "reject": f"{words[1]} {level}"}.get(judgement.verdict, "is inconclusive")
-    rule = judgement.anomaly.name if judgement.anomaly else "Linearizability"
-    names = [f"p{client}" if isinstance(client, int) else process_text(client) for client in clients]
-    page = Page(f"The history {title}", names, [Picture("process", 0, fields={})] * len(names), footer=str(judgement))
-    events = {at: call for call in calls for at in (call.invoked, call.completed) if at is not None}
-    for at, call in sorted(events.items()):
-        is_needed = call.number in scene.needed
-        if at == call.invoked:
-            text, state = (
-                f"begins {call.operation}",
-                Picture("busy", 1 + is_needed, fields={"open": str(call.operation)}),
-            )
-        else:
-            text, state = f"completes {call.summary}", Picture("process", 0, fields={"last": call.summary})
-        step = PageStep(clients.index(call.process), "input", text, state, is_key=is_needed or not scene.needed)
-        step.detail = f"line {call.line if at == call.invoked else call.completion_line}"
-        step.badge = order.get(call.number) if at == call.invoked else None
-        page.steps.append(step)
-        if judgement.rejection and call.number == scene.impossible and at >= (call.completed or 0):
-            step.notes = [Note(rule, "This is impossible", judgement.rejection.reason, [(step.lane, 0)])]
-            page.paragraphs.append(f"Step {len(page.steps)} is impossible: {judgement.rejection.reason}.")
-    if judgement.anomaly and judgement.anomaly.cycle:
-        steps = {str(events[at].line): n for n, at in enumerate(sorted(events), 1) if at == events[at].invoked}
-        for line in judgement.anomaly.cycle:
-            text = re.sub(r"line (\d+)", lambda found: f"step {steps.get(found[1])}", line, count=2)
-            page.paragraphs.append(text[0].upper() + text[1:])
-    left_out = len(scene.calls) - len(calls)
-    page.paragraphs.append(
-        "A bar is an operation."
-        + " The numbers are an order in which they can take effect." * bool(order)
-        + " The operations in bold contradict each other." * bool(scene.needed)
-        + f" Not drawn: {left_out:,} without an answer, which this order does not need." * bool(left_out)
-        + f" Other operations, not drawn: {scene.left_out:,}." * bool(scene.left_out)
-    )
     return page

@@ -24,7 +24,7 @@ def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
     peer = [*COMMAND, "--mutant", "commit-old-terms"]
     judgement = judge_lockstep(peer, steps=400, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
     assert judgement.verdict == "differs"
-    assert "seed 1: unsafe: commit-of-old-terms; no promise broken" in str(judgement).splitlines()[0]
+    assert "seed 1: unsafe: commit-of-old-terms; no property violated" in str(judgement).splitlines()[0]
 
 
 def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:

@@ -211,13 +211,13 @@ def test_actions_stand_for_their_harmless_conditions(what: str, tmp_path: Path) 
     judgement = judged(tmp_path, records, allow=[*ACTIONS, "Network"])
     assert judgement.verdict == ("differs" if unsafe else "accept"), str(judgement)
     summary = str(judgement).splitlines()[0].split(".jsonl: ")[1]
-    assert summary.startswith(f"unsafe: {', '.join(unsafe)}; no promise" if unsafe else "no promise")
+    assert summary.startswith(f"unsafe: {', '.join(unsafe)}; no property" if unsafe else "no property")
 
 
 def test_an_allowed_difference_is_still_called_unsafe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "no-up-to-date-check"]
     assert main(command) == 0
-    assert ": unsafe: no-up-to-date-check (allowed); no promise broken" in capsys.readouterr().out.splitlines()[0]
+    assert ": unsafe: no-up-to-date-check (allowed); no property violated" in capsys.readouterr().out.splitlines()[0]
     assert main([*command, "--json", "-"]) == 0
     (difference,) = json.loads(capsys.readouterr().out)["differences"]
     assert difference.items() >= {"condition": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
