@@ -12,7 +12,7 @@ from raftproof.cli.main import main, program
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
-TEMPLATE = re.compile(r"\]\(\.\./\.\./(examples/[^)]+)\)")
+TEMPLATE = re.compile(r"\]\(\.\./\.\./(adapters/templates/[^)]+)\)")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
 
 

@@ -17,8 +17,8 @@ settings.register_profile(
 settings.register_profile("thorough", parent=settings.get_profile("default"), max_examples=2000)
 settings.load_profile(os.environ.get("HYPOTHESIS_PROFILE", "default"))
 
-collect_ignore = [] if THOROUGH else ["system/abuse", "system/differential", "system/kubernetes", "peers"]
-"""Tests of many servers, real etcd and other implementations. `pytest tests/peers` runs them all the same."""
+collect_ignore = [] if THOROUGH else ["system/abuse", "system/differential", "system/kubernetes", "system/adapters"]
+"""Tests of many servers, real etcd and other implementations. `pytest tests/system/adapters` runs them all the same."""
 
 # Most systems of the tests are so small that they would never reach the machine code.
 os.environ.setdefault("RAFTPROOF_KERNELS", "compiled")

@@ -4,8 +4,8 @@ import sys
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from adapters.faulty import FAULTS
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
-from tests.peers.faulty import FAULTS
 
 COMMAND = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
 
@@ -25,7 +25,7 @@ class Changed(ReferencePeer):
 
 
 def lying(fault: str) -> Changed:
-    """Return the reference with a fault in what it says: see `tests.peers.faulty`."""
+    """Return the reference with a fault in what it says: see `adapters.faulty`."""
     as_sent: dict[int, Any] = {}
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:

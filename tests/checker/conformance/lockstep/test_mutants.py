@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from adapters.faulty import FAULTS
 from raftproof.conformance.lockstep.api import LockstepOutcome, LockstepPlan, drive, judge_peer
 from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
 from raftproof.conformance.lockstep.run import LockstepRun
@@ -13,7 +14,6 @@ from raftproof.raft.mutants import PROGRESS
 from tests.checker.conformance.lockstep.mutants import FOUND, Found
 from tests.checker.conformance.lockstep.peers import lying
 from tests.conftest import ROOT
-from tests.peers.faulty import FAULTS
 
 HARMLESS = [name for name, mutant in MUTANTS.items() if mutant.violates is None]
 NOT_EXERCISED = [

@@ -1,4 +1,4 @@
-"""The templates in examples/adapters build, pass the questions and are accepted."""
+"""The templates in adapters/templates build, pass the questions and are accepted."""
 
 from contextlib import closing
 
@@ -10,7 +10,7 @@ from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer
 from tests.conftest import ROOT
 from tests.support.toolchains import BUILD, build, go_program, java_command, rust_program
 
-TEMPLATES = ROOT / "examples" / "adapters"
+TEMPLATES = ROOT / "adapters/templates"
 
 
 def c_command() -> list[str]:

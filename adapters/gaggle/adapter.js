@@ -1,0 +1,80 @@
+// A lockstep adapter for gaggle: see docs/findings/gaggle.md. The library's indexes begin at 0.
+"use strict";
+
+const { serialized, serve } = require("../common/js/lockstep");
+const Channel = require("gaggle/channels/channel-interface");
+const Gaggle = require("gaggle/lib/gaggle");
+
+const tracedEntry = ({ term, data }) => ({ term, data });
+
+function tracedFields(data) {
+  switch (data.type) {
+    case "REQUEST_VOTE":
+      return { type: "RequestVote", last_index: data.lastLogIndex + 1, last_term: Math.max(data.lastLogTerm, 0) };
+    case "REQUEST_VOTE_REPLY":
+      return { type: "RequestVoteResponse", granted: data.voteGranted };
+    case "APPEND_ENTRIES":
+      return {
+        type: "AppendEntries",
+        prev_index: data.prevLogIndex + 1,
+        prev_term: Math.max(data.prevLogTerm, 0),
+        entries: data.entries.map(tracedEntry),
+        commit: data.leaderCommit + 1,
+      };
+    case "APPEND_ENTRIES_REPLY":
+      return { type: "AppendEntriesResponse", success: data.success, index: data.success ? data.lastLogIndex + 1 : 0 };
+  }
+}
+
+class Server {
+  constructor(id, names, cluster) {
+    const channel = (this.channel = new Channel({ id }));
+    channel._connect = () => channel._connected();
+    channel._broadcast = (packet) => names.forEach((to) => channel._send(to, packet));
+    channel._send = (to, original) => {
+      const packet = serialized(original);
+      const deliver = () => cluster.servers.get(to).channel._recieved(id, packet);
+      // A server votes for itself and acknowledges its own entries by messages. They arrive within the step.
+      if (to === id) Promise.resolve().then(deliver);
+      else cluster.send({ ...tracedFields(packet.data), from: id, to, term: packet.data.term }, deliver);
+    };
+    this.raft = new Gaggle({ id, channel, clusterSize: names.length });
+  }
+
+  timeout() {
+    this.raft._electionTimeout.expire();
+  }
+
+  heartbeat() {
+    this.raft._leaderHeartbeatInterval.expire();
+  }
+
+  propose(value) {
+    this.raft.append(value);
+  }
+
+  state() {
+    const { raft } = this;
+    const role = raft._state.toLowerCase();
+    const match = Object.entries(raft._matchIndex).map(([name, index]) => [name, index + 1]);
+    return {
+      term: raft._currentTerm,
+      vote: raft._votedFor,
+      role,
+      commit: raft.getCommitIndex() + 1,
+      match: role === "leader" ? Object.fromEntries(match) : undefined,
+      votes: role === "candidate" ? Object.keys(raft._votes) : undefined,
+    };
+  }
+
+  log() {
+    return this.raft.getLog().map(tracedEntry);
+  }
+}
+
+serve({
+  peer: `gaggle ${require("gaggle/package.json").version}`,
+  network: "fifo",
+  unsupported: { crash: "the library has no persistence", change: "the size of the cluster is fixed" },
+  Server,
+});

@@ -1,0 +1,73 @@
+"""MicroRaft, judged. docs/findings/microraft.md explains the findings."""
+
+import pytest
+
+from raftproof.conformance import judge_lockstep
+from tests.system.adapters.java import adapter, unjudged, with_fault
+
+
+@pytest.mark.parametrize("servers", [3, 5])
+def test_fixed_members_break_no_promise(servers: int) -> None:
+    judgement = judge_lockstep(adapter("microraft", "--compact"), servers, 1200, seed=1, allow=["repeat-vote"])
+    assert judgement.is_accepted, str(judgement)
+
+
+def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
+    judgement = judge_lockstep(adapter("microraft", "--compact"), 3, 1200, seed=1, spares=2)
+    assert "commit-without-a-quorum" in [difference.condition for difference in judgement.unsafe], str(judgement)
+
+
+def test_a_fault_is_found() -> None:
+    judgement = judge_lockstep(with_fault("drop-vote", adapter("microraft")), seed=1)
+    assert judgement.verdict == "reject", str(judgement)
+
+
+def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:
+    with unjudged(adapter("microraft"), "1234") as cluster:
+        cluster.elect("1", "1234")
+        cluster.replicate("1", "1234")
+        cluster.ask("change", "1", member="4", to="removed")
+        cluster.elect("2", "234")
+        cluster.replicate("2", "24", "a")
+        cluster.ask("timeout", "1")
+        cluster.elect("1", "13")
+        cluster.replicate("1", "13", "b")
+        assert [cluster.applied(server) for server in "1234"] == [["b"], ["a"], ["b"], ["a"]]
+
+
+def test_a_removed_candidate_counts_its_own_vote() -> None:
+    with unjudged(adapter("microraft"), "1234") as cluster:
+        cluster.elect("1", "1234")
+        cluster.replicate("1", "1234")
+        cluster.ask("change", "1", member="1", to="removed")
+        for message in list(cluster.waiting):
+            cluster.ask("deliver", message=message["id"])
+        cluster.waiting.clear()
+        cluster.ask("timeout", "1")
+        cluster.elect("1", "12")
+        cluster.elect("3", "34")
+        assert cluster.states["1"]["role"] == cluster.states["3"]["role"] == "leader"
+        assert cluster.states["1"]["term"] == cluster.states["3"]["term"]
+
+
+def test_two_voters_have_no_leader_after_an_interrupted_removal() -> None:
+    with unjudged(adapter("microraft"), "123") as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.ask("timeout", "3")
+        for _ in ("PreVote to 2", "its response"):
+            cluster.ask("deliver", message=cluster.waiting.pop()["id"])
+        cluster.ask("change", "1", member="3", to="removed")
+        cluster.replicate("1", "12")
+        cluster.ask("change", "1", member="1", to="removed")
+        cluster.reboot("1")
+        cluster.waiting.clear()
+        cluster.ask("timeout", "3")
+        cluster.flow("123")
+        for server in "12" * 20:
+            cluster.ask("timeout", server)
+            cluster.flow("12")
+            assert cluster.states[server]["role"] == "follower"
+        cluster.reboot("1")
+        cluster.flow("12")
+        cluster.elect("2", "12")

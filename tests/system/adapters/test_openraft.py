@@ -1,0 +1,39 @@
+"""openraft, judged: docs/findings/openraft.md."""
+
+import pytest
+
+from raftproof.conformance import judge_lockstep
+from tests.system.adapters.native import crate, scripted, with_fault
+
+DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
+
+
+@pytest.mark.parametrize("servers", [3, 5])
+def test_it_differs_only_in_known_conditions(servers: int) -> None:
+    judgement = judge_lockstep(crate("openraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+    assert judgement.is_accepted, str(judgement)
+
+
+def test_an_injected_fault_is_rejected() -> None:
+    assert judge_lockstep(with_fault("forget-term", crate("openraft")), seed=1).verdict == "reject"
+
+
+def test_a_leader_can_continue_its_term_after_a_restart() -> None:
+    with scripted(crate("openraft", "--restore-leader")) as cluster:
+        cluster.ask_among("123", "timeout")
+        cluster.ask("crash", "1")
+        cluster.ask("restart", "1")
+        assert cluster.leaders() == {"1": 1}
+
+
+def test_a_heartbeat_commits_entries_after_its_previous_index() -> None:
+    with scripted(crate("openraft")) as cluster:
+        cluster.ask("timeout", "1")
+        for sender, to in ["12", "21", "13", "13"]:
+            cluster.deliver(sender, to)
+        cluster.settle("12")
+        cluster.ask("heartbeat", "1")
+        heartbeat = next(one for one in cluster.waiting if one["to"] == "3" and not one["entries"])
+        assert (heartbeat["prev_index"], cluster.committed("3")) == (0, [])
+        cluster.ask("deliver", message=heartbeat["id"])
+        assert cluster.committed("3") == ["no-op"]

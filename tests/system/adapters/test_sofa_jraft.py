@@ -1,0 +1,68 @@
+"""SOFAJRaft, judged. docs/findings/sofa-jraft.md explains the findings."""
+
+import pytest
+
+from raftproof.conformance import judge_lockstep
+from tests.system.adapters.java import adapter, unjudged, with_fault
+
+
+@pytest.mark.parametrize("servers", [3, 5])
+def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
+    judgement = judge_lockstep(adapter("sofa_jraft"), servers, 800, seed=1)
+    assert judgement.is_accepted, str(judgement)
+
+
+def test_snapshots_differ_harmlessly() -> None:
+    judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, allow=["refuse-and-keep-entries"])
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.differences
+
+
+def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
+    actions = ["RefuseAppendEntries", "AdvanceCommitIndex"]
+    judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, spares=2, allow=actions)
+    assert judgement.verdict == "differs", str(judgement)
+    assert [difference.condition for difference in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
+
+
+def test_a_fault_is_found() -> None:
+    judgement = judge_lockstep(with_fault("drop-vote", adapter("sofa_jraft")), seed=1)
+    assert judgement.verdict == "reject", str(judgement)
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(restarts: bool) -> None:
+    with unjudged(adapter("sofa_jraft"), "123") as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123")
+        cluster.replicate("1", "1", "a", "b")
+        cluster.ask("change", "1", member="1", to="only voter")
+        if restarts:
+            cluster.reboot("1")
+        cluster.elect("2", "23")
+        cluster.replicate("2", "123")
+        assert (cluster.states["1"]["commit"], cluster.states["1"]["last"]) == (4 if restarts else 2, 2)
+        cluster.elect("1", "123")
+        cluster.replicate("1", "123", "c")
+        assert cluster.states["1"]["role"] == "leader"
+        assert cluster.applied("1") == ([] if restarts else ["c"])
+
+
+def test_a_late_refusal_during_a_snapshot_stops_replication() -> None:
+    with unjudged(adapter("sofa_jraft", "--compact"), "123") as cluster:
+        cluster.elect("2", "123")
+        cluster.replicate("2", "123")
+        cluster.replicate("2", "12", "a")
+        cluster.elect("1", "12")
+        cluster.ask("heartbeat", "1")
+        probe, heartbeat = (message for message in cluster.waiting if message["to"] == "3")
+        for value in "bcdefghi":
+            cluster.ask("propose", "1", value=value)
+            cluster.flow("12")
+        cluster.waiting = [heartbeat, probe]
+        for value in "jklmnopq":
+            cluster.replicate("1", "123", value)
+        assert (cluster.applied("1")[-1], cluster.applied("3")) == ("q", [])
+        cluster.elect("2", "123")
+        cluster.replicate("2", "123")
+        assert cluster.applied("3") == cluster.applied("1")
