@@ -4,6 +4,12 @@ Any other exception is a bug in raftproof. The command line prints a `RaftproofE
 other exceptions it prints the traceback and exits with 70. A violated property is not an error, but a verdict.
 """
 
+from collections.abc import Iterable
+from difflib import get_close_matches
+
+MIN_SIMILARITY = 0.7
+"""How similar a known name must be for a suggestion, from 0 to 1. difflib's default suggests unrelated names."""
+
 
 class RaftproofError(Exception):
     """The base of all errors. The text says what is wrong, where, and what was expected."""
@@ -34,3 +40,36 @@ class FormatError(RaftproofError):
 
 class ModelError(RaftproofError):
     """The model is invalid: its processes, scenario or properties break their contract."""
+
+
+def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -> UsageError:
+    """Return the error for a name that is not among the known ones, with a suggestion if it looks like a typo.
+
+    Args:
+        kind: The kind of name, such as "mutant".
+        name: The name that the user gave.
+        known: All valid names.
+        advice: The text if no name is similar. By default, it lists all names; for a long list, say where it is.
+
+    Example:
+        >>> print(unknown_name("mode", "exakt", ["covering", "exact"]))
+        unknown mode 'exakt': did you mean 'exact'?
+        >>> print(unknown_name("mode", "quick", ["covering", "exact"]))
+        unknown mode 'quick': expected one of covering, exact
+    """
+    by_lower_case = {each.lower(): each for each in known}
+    wanted = str(name).lower()
+    similar = get_close_matches(wanted, by_lower_case, n=1, cutoff=MIN_SIMILARITY)
+    if similar:
+        advice = f"did you mean {by_lower_case[similar[0]]!r}?"
+    elif not advice:
+        advice = f"expected one of {', '.join(by_lower_case.values())}"
+    return UsageError(f"unknown {kind} {name!r}: {advice}")
+
+
+def missing_extra(feature: str, extra: str) -> UsageError:
+    """Return the error for a feature whose optional dependencies are not installed.
+
+    The advice installs from a clone, because raftproof is not on PyPI.
+    """
+    return UsageError(f"{feature} needs the extra {extra!r}: in your clone of raftproof, run pip install '.[{extra}]'")
