@@ -14,7 +14,7 @@ from raftproof.errors import FormatError
 from raftproof.raft import MUTANTS
 from tests.support.fuzzing import fuzz
 
-PLAN = LockstepPlan(2, steps=40, seed=1, shorten_requests=100)
+PLAN = LockstepPlan(2, steps=40, seed=1, shrink_requests=100)
 
 
 def test_saved_schedules(tmp_path: Path) -> None:

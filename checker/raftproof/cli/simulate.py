@@ -50,7 +50,7 @@ def simulate(
     """Check Raft's properties in random walks of a large cluster.
 
     Walks have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages. The
-    bounds limit one walk; by default they are in proportion to --steps. A violation is shortened to a few steps, which
+    bounds limit one walk; by default they are in proportion to --steps. A violation is shrunk to a few steps, which
     raftproof replay executes. A simulation without a violation proves nothing. The same seed gives the same walks.
 
     Exit codes: 0 not violated, 1 violated, 2 invalid arguments, 3 interrupted, or no time for a single step.

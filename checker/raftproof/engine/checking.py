@@ -1,18 +1,22 @@
-"""`check`: one call for all engines."""
+"""`check`: explores a system with one of the engines, and builds the result.
+
+An engine (see `protocol.py`) only searches. Everything that is the same for all engines is done here, in this order:
+check the steps of the start, run the search, decide liveness and deadlock, audit the model, and explain a violation.
+"""
 
 import gc
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Literal, TypeAlias, get_args
+from typing import Any, Literal, get_args
 
 from raftproof.budget import LimitError, Limits, Progress, peak_memory
 from raftproof.engine.audit.determinism import verify_deterministic
-from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.liveness import Behaviours
-from raftproof.engine.monitor import Monitor, require_distinct_names
+from raftproof.engine.monitor import require_distinct_names
+from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
@@ -21,16 +25,39 @@ from raftproof.errors import UsageError
 from raftproof.model import Kind, Network, Property, System, Value
 from raftproof.verdict import Verdict
 
-if TYPE_CHECKING:
-    from raftproof.engine.bfs.search import ExactSearch
-    from raftproof.engine.covering.search import CoveringSearch
-    from raftproof.engine.merging.search import MergingSearch
-
-Search: TypeAlias = "CoveringSearch | ExactSearch | MergingSearch | ReferenceSearch"
 Mode = Literal["covering", "exact", "merging", "reference"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 NO_TRANSITION = "the model has no transition: no input or message changes its initial state"
+
+
+# Three of the engines need numpy. They are imported on first use, because a server or a judge must not load it.
+
+
+def _covering_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.covering.search import CoveringSearch
+
+    return CoveringSearch(system, properties, options)
+
+
+def _exact_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.bfs.recovery import CompleteSearch
+
+    return CompleteSearch(system, properties, options)
+
+
+def _merging_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.merging.search import MergingSearch
+
+    return MergingSearch(system, properties, options)
+
+
+ENGINES: dict[Mode, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {
+    "covering": _covering_search,
+    "exact": _exact_search,
+    "merging": _merging_search,
+    "reference": ReferenceSearch,
+}
 
 
 def check(
@@ -51,150 +78,84 @@ def check(
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
-    - Mode "covering" keeps only maximal networks, which is exact for safety on DUPLICATING networks.
-    - Mode "exact" visits every state, finds shortest counterexamples and decides all kinds of properties.
-    - Mode "reference" does the same in the simplest way, without compiled code and symmetry.
-    - Mode "merging" explores states with equal summaries as one (`System.summarize`), and reaches furthest. If a merged
-      state violates a property, mode "covering" decides; the result names the mode that decided.
+    Args:
+        system: The model.
+        properties: The properties to check. Their names must differ.
+        mode: The engine. The default is "covering" where it applies, otherwise "exact".
+            "covering" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
+            "exact" visits every state, finds shortest counterexamples and decides all kinds of properties.
+            "reference" does the same in the simplest way, without compiled code and symmetry.
+            "merging" explores states with equal summaries as one (`System.summarize`), and reaches furthest.
+            If a merged state violates a property, "covering" decides; the result names the mode that decided.
+        symmetry: Explore states that differ only in process names once, if the system has a `permute`.
+        max_states: The limit of distinct states.
+        max_depth: The limit of steps from the initial state.
+        max_seconds: The time limit. Time before the kernels are compiled does not count.
+        max_memory: The limit for the whole Python process, in bytes.
+        workers: Threads of the modes "covering" and "exact". The default is one per core.
+        progress: Called a few times a second.
+        bounds: A description of the model's own limits, which is copied to the result.
+        fingerprints: Compute `Result.fingerprints`.
+        trace_arcs: Gets the explored steps as (state, input), and returns `Result.arcs`.
 
-    The default is "covering" where it applies, otherwise "exact". For large systems, these two run compiled code on
-    `workers` threads (default: one per core). If `symmetry` is set and the system has a `permute`, states that differ
-    only in process names are explored once.
+    Returns:
+        The verdict and the figures. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
 
-    For the limits, see `raftproof.budget`. `progress` is called a few times a second. `bounds` describes the
-    model's own limits; it is copied to the result. For `fingerprints`, see `Result`. `trace_arcs` gets the judged
-    steps as (state, input), and returns `Result.arcs`.
+    Raises:
+        UsageError: An argument is invalid, or the mode cannot decide one of the properties.
+        ModelError: The model returns invalid values, is not deterministic, or is not as symmetric as it declares.
 
-    Raises UsageError for invalid arguments, ModelError for a model that is not deterministic (see
-    `raftproof.engine.audit.determinism`). Ctrl-C and lack of memory end the exploration with the verdict "inconclusive"
-    and the figures reached.
+    Example:
+        >>> from raftproof import Step, System, always
+        >>> class Counter:
+        ...     def initial(self, pid): return 0
+        ...     def inputs(self, count): return ("tick",) if count < 3 else ()
+        ...     def step(self, count, input): return Step(count + 1)
+        >>> result = check(System([Counter()]), [always("Small", lambda count: count < 3)], mode="reference")
+        >>> result.verdict, result.counterexample.length
+        ('violated', 3)
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
-    properties = (properties,) if isinstance(properties, Property) else tuple(properties)
-    properties = (*properties, *filter(None, (getattr(checked, "witness", None) for checked in properties)))
-    require_distinct_names(properties)
-    limits = Limits(max_states, max_depth, max_seconds, max_memory)
-    can_cover = system.network is Network.DUPLICATING and not any(p.kind.needs_all_states for p in properties)
-    mode = mode or ("covering" if can_cover else "exact")
+    properties = _with_witnesses(properties)
+    options = SearchOptions(Limits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
+    mode = mode or _default_mode(system, properties)
     if mode not in MODES:
         raise UsageError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
-    arguments = system, properties, limits, progress, symmetry, workers
-    search = _new_search(mode, *arguments)
+
+    engine = ENGINES[mode](system, properties, options)
     with without_garbage_collection():
-        _run(search)
-        if not search.limit and (reason := getattr(search, "undecided", None)):
-            budget, mode = search.budget, "covering"
-            budget.note(f"{reason}: exploring again in covering mode")
-            search = _new_search(mode, *arguments)
-            search.budget.continue_from(budget)
-            gc.collect()  # the tables of the first search
-            _run(search)
-        result = _result(search, mode, bounds or {})
+        _run(engine)
+        if engine.inconclusive_reason and not engine.limit:
+            # Merged states include unreachable ones, so a violation among them may be false. Covering mode is exact.
+            mode = "covering"
+            spent = engine.budget
+            spent.note(f"{engine.inconclusive_reason}: exploring again in covering mode")
+            engine = ENGINES[mode](system, properties, options)
+            engine.budget.continue_from(spent)
+            gc.collect()  # frees the tables of the first search
+            _run(engine)
+        result = _result(engine, mode, bounds or {})
+
     if trace_arcs and result.complete:
-        result = replace(result, arcs=trace_arcs(_judged_steps(search)))
-    if fingerprints and result.complete and hasattr(search, "combinations"):
-        return replace(result, fingerprints=search.combinations.fingerprints())
+        result = replace(result, arcs=trace_arcs(_explored_steps(engine)))
+    if fingerprints and result.complete:
+        result = replace(result, fingerprints=engine.fingerprints())
     return result
 
 
-def _new_search(
-    mode: Mode,
-    system: System,
-    properties: Sequence[Property],
-    limits: Limits,
-    progress: Callable[[Progress], None] | None,
-    symmetry: bool,
-    workers: int | None,
-) -> Search:
-    if mode == "reference":
-        return ReferenceSearch(system, properties, limits, progress)
-    from raftproof.engine.bfs.recovery import CompleteSearch
-    from raftproof.engine.covering.search import CoveringSearch  # a server must not load numpy
-    from raftproof.engine.merging.search import MergingSearch
-
-    if mode == "merging":
-        return MergingSearch(system, properties, limits, progress, symmetry)
-    compiled = CoveringSearch if mode == "covering" else CompleteSearch
-    return compiled(system, properties, limits, progress, symmetry, workers)
+def _with_witnesses(given: Property | Sequence[Property]) -> tuple[Property, ...]:
+    """Return the properties, followed by the witnesses that they bring along. Raises UsageError."""
+    properties = (given,) if isinstance(given, Property) else tuple(given)
+    require_distinct_names(properties)
+    witnesses = [checked.witness for checked in properties if checked.witness]
+    require_distinct_names([*properties, *witnesses])
+    return (*properties, *witnesses)
 
 
-def _step_monitor(search: Search) -> Monitor:
-    return search.monitor if isinstance(search, ReferenceSearch) else search.tables.monitor
-
-
-def _judged_steps(search: Search) -> list[tuple[Value, Value]]:
-    """Return the steps that the scenario has allowed, without the renamings that only verify the symmetry."""
-    judged = {(before, input) for _, before, input in _step_monitor(search).judged_steps}
-    return [(before, input) for _, before, input in search.answers().steps if (before, input) in judged]
-
-
-def _check_start(search: Search) -> None:
-    if broken := search.monitor.broken_by_start(search.semantics.first_steps):
-        search.counterexample = counterexample(search.semantics, broken, [])
-
-
-def _check_behaviours(search: Search) -> None:
-    """Decide deadlock and liveness, after a search has found nothing else."""
-    # The search does not count a state as stuck if a duplicate can change it.
-    may_deadlock = search.stuck or search.semantics.system.network is Network.DUPLICATING
-    kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if may_deadlock else (Kind.LIVENESS,)
-    claims = [claim for claim in search.monitor.properties if claim.kind in kinds]
-    if claims and search.visited_all and not (search.limit or search.counterexample):
-        search.budget.round += 1
-        try:
-            behaviours = Behaviours(search.semantics, search.budget)
-        except LimitError as error:
-            raise LimitError(f"{error}, in the graph for liveness and deadlock, which has no symmetry") from error
-        search.counterexample = next(filter(None, map(behaviours.violation, claims)), None)
-
-
-def _audit_symmetry(search: Search) -> None:
-    """Raise ModelError if a wrong `permute` may have hidden states. A counterexample is real in any case."""
-    if isinstance(search, ReferenceSearch) or search.counterexample or not search.visited_all:
-        return
-    if search.symmetry.is_used and search.semantics.system.audit:
-        verify_symmetric(search.semantics, search.symmetry, search.answers(), getattr(search, "probed_once", ()))
-
-
-def _unused(search: Search, mode: Mode) -> tuple[Unused, ...] | None:
-    if not search.semantics.system.audit:
-        return None
-    usage = Usage(search.semantics, search.answers().inputs, _step_monitor(search).judged_steps)
-    return usage.unused(skips_deliveries=mode == "covering")
-
-
-def _has_transition(semantics: Semantics) -> bool:
-    initial = semantics.initial()
-    return any(successor.state != initial for successor in semantics.successors(initial))
-
-
-def _run(search: Search) -> None:
-    """Run a search to its end; record an interrupt or lack of memory as its limit.
-
-    Raises UsageError if the model is not deterministic; this can also be the reason why a search fails.
-    """
-    try:
-        search.semantics.initial()  # `initial` may set attributes of a process
-        variables = Variables(search.semantics.system)
-        try:
-            _check_start(search)
-            if search.counterexample is None:
-                search.run()
-            _check_behaviours(search)
-        except Exception as error:
-            if not isinstance(error, LimitError | MemoryError):
-                verify_deterministic(search.semantics, search.answers(), variables)
-            raise
-        if search.limit is None:
-            verify_deterministic(search.semantics, search.answers(), variables)
-            _audit_symmetry(search)
-    except KeyboardInterrupt:
-        search.limit = "interrupted"
-    except LimitError as error:
-        search.limit = str(error)
-    except MemoryError:
-        search.limit = "out of memory"
+def _default_mode(system: System, properties: Sequence[Property]) -> Mode:
+    needs_all_states = any(checked.kind.needs_all_states for checked in properties)
+    return "covering" if system.network is Network.DUPLICATING and not needs_all_states else "exact"
 
 
 @contextmanager
@@ -209,43 +170,121 @@ def without_garbage_collection() -> Iterator[None]:
             gc.enable()
 
 
-def _result(search: Search, mode: Mode, bounds: dict[str, Any]) -> Result:
-    found = search.counterexample and explained(search.counterexample, search.monitor.properties, search.semantics)
-    complete = search.visited_all and search.limit is None
-    properties = search.monitor.results(found.violated if found else None, complete)
+def _run(engine: Engine) -> None:
+    """Search and audit; record an interrupt or a lack of memory as the limit. Raises ModelError."""
+    try:
+        _search_and_audit(engine)
+    except KeyboardInterrupt:
+        engine.limit = "interrupted"
+    except LimitError as error:
+        engine.limit = str(error)
+    except MemoryError:
+        engine.limit = "out of memory"
+
+
+def _search_and_audit(engine: Engine) -> None:
+    semantics = engine.semantics
+    semantics.initial()  # comes first, because `initial` may set attributes of a process
+    variables = Variables(semantics.system)
+    try:
+        _check_start(engine)
+        if engine.counterexample is None:
+            engine.run()
+        _check_liveness(engine)
+    except (LimitError, MemoryError):
+        raise
+    except Exception:
+        # A model that is not deterministic can make a search fail in any way. If so, report that cause instead.
+        verify_deterministic(semantics, engine.answers(), variables)
+        raise
+    if engine.limit is not None:
+        return
+    verify_deterministic(semantics, engine.answers(), variables)
+    # A wrong `permute` can only hide states: a counterexample is real in any case.
+    if engine.uses_symmetry and semantics.system.audit and engine.visited_all and not engine.counterexample:
+        engine.verify_symmetry()
+
+
+def _check_start(engine: Engine) -> None:
+    broken = engine.monitor.broken_by_start(engine.semantics.first_steps)
+    if broken:
+        engine.counterexample = counterexample(engine.semantics, broken, [])
+
+
+def _check_liveness(engine: Engine) -> None:
+    """Decide liveness and deadlock, if the search has visited every state and found no violation."""
+    # The search does not count a state as stuck if a duplicate can change it.
+    may_deadlock = engine.stuck or engine.semantics.system.network is Network.DUPLICATING
+    kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if may_deadlock else (Kind.LIVENESS,)
+    properties = [checked for checked in engine.monitor.properties if checked.kind in kinds]
+    if not properties or not engine.visited_all or engine.limit or engine.counterexample:
+        return
+    engine.budget.round += 1
+    try:
+        behaviours = Behaviours(engine.semantics, engine.budget)
+    except LimitError as error:
+        raise LimitError(f"{error}, in the graph for liveness and deadlock, which has no symmetry") from error
+    for checked in properties:
+        engine.counterexample = behaviours.violation(checked)
+        if engine.counterexample:
+            return
+
+
+def _result(engine: Engine, mode: Mode, bounds: dict[str, Any]) -> Result:
+    system = engine.semantics.system
+    found = engine.counterexample and explained(engine.counterexample, engine.monitor.properties, engine.semantics)
+    complete = engine.visited_all and engine.limit is None
+    properties = engine.monitor.results(found.violated if found else None, complete)
     verdict = verdict_of(found, complete, properties)
-    warning = search.growth.warning if search.growth else None
-    if complete and not found and not _has_transition(Semantics(search.semantics.system)):
+    warning = engine.warning
+    if complete and not found and not _has_transition(Semantics(system)):
         verdict = "vacuous"
         warning = NO_TRANSITION
     return Result(
         verdict=verdict,
         mode=mode,
         complete=complete,
-        limit=search.limit,
-        states=search.states,
-        all_states=search.all_states,
-        transitions=search.transitions,
-        depth=found.length if found and not search.visited_all else search.depth,
-        local_states=search.local_states,
-        local_transitions=search.local_transitions,
-        local_tuples=search.local_tuples,
-        seconds=search.budget.seconds,
+        limit=engine.limit,
+        states=engine.states,
+        all_states=engine.all_states,
+        transitions=engine.transitions,
+        depth=found.length if found and not engine.visited_all else engine.depth,
+        local_states=engine.local_states,
+        local_transitions=engine.local_transitions,
+        local_tuples=engine.local_tuples,
+        seconds=engine.budget.seconds,
         peak_memory=peak_memory(),
-        symmetry=not isinstance(search, ReferenceSearch) and search.symmetry.is_used,
-        loses_messages=search.semantics.system.loses_messages,
+        symmetry=engine.uses_symmetry,
+        loses_messages=system.loses_messages,
         properties=properties,
         counterexample=found,
         bounds=bounds,
-        stuck=search.stuck if complete else None,
+        stuck=engine.stuck if complete else None,
         warning=warning,
-        unused=_unused(search, mode) if complete else None,
+        unused=_unused(engine, mode) if complete and system.audit else None,
     )
 
 
 def verdict_of(found: Counterexample | None, complete: bool, properties: tuple[PropertyResult, ...]) -> Verdict:
+    """Return the verdict of a search. It is "vacuous" if a complete search has found no witness for a `sometimes`."""
     if found:
         return "violated"
     if not complete:
         return "inconclusive"
     return "vacuous" if any(checked.verdict == "missing" for checked in properties) else "holds"
+
+
+def _has_transition(semantics: Semantics) -> bool:
+    initial = semantics.initial()
+    return any(successor.state != initial for successor in semantics.successors(initial))
+
+
+def _unused(engine: Engine, mode: Mode) -> tuple[Unused, ...]:
+    usage = Usage(engine.semantics, engine.answers().inputs, engine.judged_steps)
+    return usage.unused(skips_deliveries=mode == "covering")
+
+
+def _explored_steps(engine: Engine) -> list[tuple[Value, Value]]:
+    """Return the steps that the scenario has allowed, without the permutations that only verify the symmetry."""
+    judged = {(before, input) for _, before, input in engine.judged_steps}
+    return [(before, input) for _, before, input in engine.answers().steps if (before, input) in judged]

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from raftproof.budget import Limits, Progress
 from raftproof.engine.monitor import Evaluator
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.symmetry import Symmetry
@@ -82,7 +83,7 @@ def _explored(
 ) -> "ExactSearch":
     from raftproof.engine.bfs.search import ExactSearch  # slow to import
 
-    search = ExactSearch(without_raising(system), (), Limits(max_states=max_states), progress, symmetry)
+    search = ExactSearch(without_raising(system), (), SearchOptions(Limits(max_states=max_states), progress, symmetry))
     search.run()
     if max_states is not None and search.states > max_states:
         raise TooManyStatesError(search.states, max_states)

@@ -3,18 +3,19 @@
 Every other engine is tested against it. The first violation found has a shortest counterexample.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Collection, Sequence
 from functools import partial
 from itertools import pairwise
 
-from raftproof.budget import Budget, Limits, Progress
+from raftproof.budget import Budget
 from raftproof.engine.audit.determinism import Answers, remembered
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.monitor import Evaluator, Monitor
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
 from raftproof.engine.shrinking import counterexample, trapped
-from raftproof.model import Network, Property, System
+from raftproof.model import Network, Property, System, Value
 from raftproof.model.networks import size
 from raftproof.model.properties import RAISED
 
@@ -22,26 +23,22 @@ WATCH_EVERY = 256
 
 
 class ReferenceSearch:
-    """One breadth-first search. Read the results from its fields after `run`."""
+    """The `Engine` of mode "reference"."""
 
-    def __init__(
-        self,
-        system: System,
-        properties: Sequence[Property],
-        limits: Limits,
-        progress: Callable[[Progress], None] | None = None,
-    ) -> None:
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
         self.semantics = Semantics(system)
         self.monitor = Monitor(properties)
-        self.limits = limits
-        self.budget = Budget(limits, progress)
+        self.limits = options.limits
+        self.budget = Budget(options.limits, options.progress)
         self.parents: dict[GlobalState, GlobalState | None] = {}
-        self.growth = GrowthDetector(self.semantics, limits)
+        self.growth = GrowthDetector(self.semantics, options.limits)
         self.transitions = self.stuck = 0
         self.depth = 0
         self.limit: str | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
+        self.inconclusive_reason: str | None = None
+        self.uses_symmetry = False
 
     def run(self) -> None:
         """Explore until everything is visited, a property is violated, or a limit is reached."""
@@ -69,6 +66,20 @@ class ReferenceSearch:
     @property
     def local_tuples(self) -> int:
         return len({(state.processes, state.ghost) for state in self.parents})
+
+    @property
+    def warning(self) -> str | None:
+        return self.growth.warning
+
+    @property
+    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.monitor.judged_steps
+
+    def fingerprints(self) -> bytes:
+        return b""
+
+    def verify_symmetry(self) -> None:
+        """Do nothing: this search uses no symmetry."""
 
     def answers(self) -> Answers:
         return remembered(self.semantics)

@@ -1,4 +1,4 @@
-"""Executes behaviours, and shortens those that violate a property by leaving out unnecessary events."""
+"""Executes behaviours, and shrinks those that violate a property by leaving out unnecessary events."""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
@@ -56,7 +56,7 @@ def first_violation(
 
 
 class Item(NamedTuple):
-    """An event of a behaviour that is being shortened.
+    """An event of a behaviour that is being shrunk.
 
     `number` identifies the event permanently. If it delivers a message, `source` says who sent it last: event
     `source[0]`, as its message number `source[1]`.
@@ -67,7 +67,7 @@ class Item(NamedTuple):
     source: tuple[int, int] | None = None
 
 
-class Shortening:
+class Shrinker:
     """Ever shorter behaviours of a system that violate one property.
 
     Leaving out an event usually affects later ones: terms change, or a message is never sent. So an event that is no
@@ -138,19 +138,19 @@ class Shortening:
         return True
 
 
-def shortened(
+def shrink_behaviour(
     semantics: Semantics, properties: Sequence[Property], name: str, events: Sequence[Event]
 ) -> list[Event] | None:
     """Return a minimal part of the events that still violates the named property, None if they do not violate it.
 
     Ctrl-C ends the search with the shortest result so far.
     """
-    shortening = Shortening(semantics.system, properties, name)
-    items = shortening.violating([Item(number, event) for number, event in enumerate(events)])
+    shrinker = Shrinker(semantics.system, properties, name)
+    items = shrinker.violating([Item(number, event) for number, event in enumerate(events)])
     if items is None:
         return None
     with suppress(KeyboardInterrupt):
-        for shorter in shrink(items, list, shortening.violating):
+        for shorter in shrink(items, list, shrinker.violating):
             items = shorter
     return [item.event for item in items]
 

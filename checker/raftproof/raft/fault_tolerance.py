@@ -19,6 +19,7 @@ from raftimpl.core.types import RaftError, Role
 from raftproof.budget import Budget, Limits, Progress
 from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
 from raftproof.engine.shrinking import only_sends
@@ -353,7 +354,7 @@ class Explorer:
 
         system = raft_system(bounds, self._variant, CarefulProcess)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
-        run = CoveringSearch(system, (), Limits(max_seconds=left), self._progress)
+        run = CoveringSearch(system, (), SearchOptions(Limits(max_seconds=left), self._progress))
         run.run()
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")

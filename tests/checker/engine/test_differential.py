@@ -10,6 +10,7 @@ from raftproof import Network, Property, System, check
 from raftproof.budget import Limits
 from raftproof.engine import GlobalState
 from raftproof.engine.covering.search import CoveringSearch
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import execute, first_violation
@@ -48,11 +49,11 @@ def test_covering_agrees_with_reference(
 @settings(max_examples=cases(400, part=20))
 @given(tables.systems(), st.booleans(), guesses)
 def test_covering_meets_exactly_what_can_be_met(system: System, symmetry: bool, first_guess: int) -> None:
-    reference = ReferenceSearch(system, [], Limits(max_states=LIMIT))
+    reference = ReferenceSearch(system, [], SearchOptions(Limits(max_states=LIMIT)))
     reference.run()
     if reference.limit is not None:
         return
-    covering = CoveringSearch(system, [], Limits(), symmetry=symmetry)
+    covering = CoveringSearch(system, [], SearchOptions(symmetry=symmetry))
     with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
         covering.run()
     met = {

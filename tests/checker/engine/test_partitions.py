@@ -14,6 +14,7 @@ from raftproof import FORBID, Property, Result, Step, System, check
 from raftproof.budget import Limits
 from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.partitions import Cell, Division
+from raftproof.engine.protocol import SearchOptions
 from raftproof.raft import MUTANTS, Bounds, raft_properties
 from raftproof.raft.partitions import RaftCheck
 from raftproof.raft.rules import code_of
@@ -110,7 +111,7 @@ BOUNDS = {
 @pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
 def test_the_cells_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None:
     def combinations(cell: Cell) -> set[Any]:
-        search = CoveringSearch(problem.system(cell), [], Limits(), symmetry=False)
+        search = CoveringSearch(problem.system(cell), [], SearchOptions(symmetry=False))
         search.run()
         return set(search.configurations())
 

@@ -18,10 +18,11 @@ from raftimpl.core.types import (
     ServerState,
 )
 from raftproof import System, always_step, check
-from raftproof.budget import Budget, Limits
+from raftproof.budget import Budget
 from raftproof.cli.main import main
 from raftproof.engine import Counterexample
 from raftproof.engine.covering.search import CoveringSearch
+from raftproof.engine.protocol import SearchOptions
 from raftproof.model import Deliver
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.fault_tolerance import (
@@ -169,7 +170,7 @@ def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type
 def test_messages_under_way_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures(3, OneCommits, runs=SMALL)
-    run = CoveringSearch(raft_system(SMALL[3], OneCommits), (), Limits())
+    run = CoveringSearch(raft_system(SMALL[3], OneCommits), (), SearchOptions())
     run.run()
     reached = {processes for processes, _ in run.configurations()}
     roles = [node.server.role for nodes in reached for node in nodes]  # type: ignore[attr-defined]
@@ -181,7 +182,7 @@ def test_messages_under_way_are_lost() -> None:
 
 
 def situations(bounds: Bounds, variant: type[Raft] = Raft) -> Iterator[Situation]:
-    run = CoveringSearch(raft_system(bounds, variant), (), Limits())
+    run = CoveringSearch(raft_system(bounds, variant), (), SearchOptions())
     run.run()
     reached: Any = dict.fromkeys(processes for processes, _ in run.configurations())
     for failures in range(bounds.servers + 1):

@@ -59,7 +59,7 @@ class LockstepPlan:
     """The requests to a peer: `steps` in total, in `runs` runs that begin with empty disks.
 
     `network` is the kind of network; None means the one that the peer names. The runs end after `max_seconds`. A
-    rejected schedule is shortened with at most `shorten_requests` further requests. The peer may differ from the
+    rejected schedule is shrunk with at most `shrink_requests` further requests. The peer may differ from the
     conditions in `allow`; if `strict`, the first other difference is rejected. With `spares`, the members change: this
     number of servers can join.
     """
@@ -70,7 +70,7 @@ class LockstepPlan:
     runs: int | None = None
     network: NetworkName | None = None
     max_seconds: float | None = None
-    shorten_requests: int = 100_000
+    shrink_requests: int = 100_000
     allow: tuple[str, ...] = ()
     strict: bool = False
     spares: int = 0
@@ -295,9 +295,7 @@ class HarmSearch:
         """Return the shortest run that ends with a difference from a condition."""
         plan = replace(self._plan, strict=True, allow=tuple(CONDITIONS.keys() - {name}))
         rule = self._differences[name].first.rule
-        return ScheduleShrinker(lambda: plan.begin(self._peer, run.seed), rule, plan.shorten_requests).shrink(
-            run.events
-        )
+        return ScheduleShrinker(lambda: plan.begin(self._peer, run.seed), rule, plan.shrink_requests).shrink(run.events)
 
     def first_difference(self) -> LockstepRun | None:
         """Return the shortest run up to the first difference that is not allowed; an unsafe one if there is one."""
@@ -350,11 +348,11 @@ def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
 def shrink_rejection(
     found: LockstepRun, place: str, plan: LockstepPlan, peer: Peer, save: Path | None
 ) -> tuple[Rejection, dict[str, Any]]:
-    """Shorten the rejected schedule. Return the rejection at its end, and the details for the report."""
+    """Shrink the rejected schedule. Return the rejection at its end, and the details for the report."""
     assert found.rejection is not None
-    shrinker = ScheduleShrinker(lambda: plan.begin(peer, found.seed), found.rejection.rule, plan.shorten_requests)
+    shrinker = ScheduleShrinker(lambda: plan.begin(peer, found.seed), found.rejection.rule, plan.shrink_requests)
     run = shrinker.shrink(found.events)
-    details = {"found": f"{place}; shortened in {shrinker.runs:,} runs"}
+    details = {"found": f"{place}; shrunk in {shrinker.runs:,} runs"}
     if run is None:
         details["repeated"] = "no, the same requests did not break the rule again: the peer is not deterministic"
         run = found

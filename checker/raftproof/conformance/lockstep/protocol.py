@@ -16,7 +16,7 @@ BEGIN = 0
 
 
 class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shortened.
+    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shrunk.
 
     `number` (from 1) identifies it, also after earlier events have been removed. A delivery names its message by
     origin, not by the adapter's id: of the messages that `sender` sent to `server` during the event `source`, the one

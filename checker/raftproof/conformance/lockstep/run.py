@@ -104,7 +104,7 @@ class LockstepRun:
 
     @property
     def next_number(self) -> int:
-        """The number of the next event: greater than all others, also after the repetition of a shortened schedule."""
+        """The number of the next event: greater than all others, also after the repetition of a shrunk schedule."""
         return 1 + max(self.requests, self.events[-1].number if self.events else BEGIN)
 
     @property

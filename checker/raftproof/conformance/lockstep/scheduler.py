@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from raftproof.conformance.lockstep.message_pool import SentMessage
 from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent, Membership
 from raftproof.conformance.lockstep.run import LockstepRun
-from raftproof.engine.simulation.scheduler import Dice
+from raftproof.engine.simulation.scheduler import Rng
 from raftspec.quorum import majority
 
 SHORTEST_PHASE, LONGEST_PHASE = 10, 80
@@ -56,48 +56,48 @@ MAX_LEADERLESS_TRIES = 4
 class Phase:
     """The parameters of a phase, which begins after `now` events. Chances are those of the next event."""
 
-    def __init__(self, dice: Dice, run: LockstepRun, now: int) -> None:
-        self.until = now + SHORTEST_PHASE + dice.below(LONGEST_PHASE - SHORTEST_PHASE)
-        self.loss = dice.one_of((0.0, 0.0, 0.1, 0.4))
+    def __init__(self, rng: Rng, run: LockstepRun, now: int) -> None:
+        self.until = now + SHORTEST_PHASE + rng.below(LONGEST_PHASE - SHORTEST_PHASE)
+        self.loss = rng.one_of((0.0, 0.0, 0.1, 0.4))
         # Chance to deliver an old message: one that was delivered before, or set aside.
-        self.repeat_chance = dice.one_of((0.0, 0.05, 0.3))
+        self.repeat_chance = rng.one_of((0.0, 0.05, 0.3))
         # Chance of another event than a delivery while messages wait; without a leader, it is multiplied by the factor.
-        self.input_chance = dice.one_of((0.05, 0.1, 0.3, 0.6))
-        self.leaderless_factor = dice.one_of((0.05, 0.2, 1.0))
+        self.input_chance = rng.one_of((0.05, 0.1, 0.3, 0.6))
+        self.leaderless_factor = rng.one_of((0.05, 0.2, 1.0))
         # Draw some waiting messages and deliver the newest or the oldest: 1 gives a random order, 20 almost that of
         # sending.
-        self.newest = dice.chance(0.3)
-        self.draws = dice.one_of((1, 2, 6, 20))
-        self.crash_within = dice.one_of((0.0, 0.0, 0.02, 0.1)) if run.can_crash_within else 0.0
-        self.crash_chance = dice.one_of((0.0, 0.0, 0.005, 0.02, 0.1))
-        self.restart_chance = dice.one_of((0.05, 0.1, 0.3))
-        self.rates = {kind: rate * dice.one_of((0.0, 0.3, 1.0, 3.0)) for kind, rate in INPUT_RATES.items()}
+        self.newest = rng.chance(0.3)
+        self.draws = rng.one_of((1, 2, 6, 20))
+        self.crash_within = rng.one_of((0.0, 0.0, 0.02, 0.1)) if run.can_crash_within else 0.0
+        self.crash_chance = rng.one_of((0.0, 0.0, 0.005, 0.02, 0.1))
+        self.restart_chance = rng.one_of((0.05, 0.1, 0.3))
+        self.rates = {kind: rate * rng.one_of((0.0, 0.3, 1.0, 3.0)) for kind, rate in INPUT_RATES.items()}
         # The server with the most election timeouts, and their relative frequency at the others.
-        self.favourite = favourite(dice, run)
-        self.others_rate = dice.one_of((0.02, 0.3, 1.0))
+        self.favourite = favourite(rng, run)
+        self.others_rate = rng.one_of((0.02, 0.3, 1.0))
         # Messages on cut links are held back, or set aside.
-        self.cut = cut_links(dice, run, dice.one_of(("none", "none", "apart", "apart", "deaf", "mute", "links")))
-        self.holds = dice.chance(0.5)
+        self.cut = cut_links(rng, run, rng.one_of(("none", "none", "apart", "apart", "deaf", "mute", "links")))
+        self.holds = rng.chance(0.5)
 
 
-def favourite(dice: Dice, run: LockstepRun) -> str:
+def favourite(rng: Rng, run: LockstepRun) -> str:
     """Draw a server: often the one with the longest log among those without an entry of the latest term."""
     latest = max(log[-1:] for log in run.logs.values())
     behind = [server for server in run.servers if run.logs[server][-1:] != latest]
-    if behind and dice.chance(0.5):
+    if behind and rng.chance(0.5):
         return max(behind, key=lambda server: len(run.logs[server]))
-    return dice.one_of(run.servers)
+    return rng.one_of(run.servers)
 
 
-def cut_links(dice: Dice, run: LockstepRun, kind: str) -> frozenset[tuple[str, str]]:
+def cut_links(rng: Rng, run: LockstepRun, kind: str) -> frozenset[tuple[str, str]]:
     """Draw the links to cut: all of a few servers, those to them, those from them, or any.
 
     Half of the time, the server is a leader.
     """
     leaders, links = run.leaders, list(permutations(run.servers, 2))
-    some = {server for server in run.servers if dice.chance(0.3)}
-    if leaders and dice.chance(0.5):
-        some = {dice.one_of(leaders)}
+    some = {server for server in run.servers if rng.chance(0.3)}
+    if leaders and rng.chance(0.5):
+        some = {rng.one_of(leaders)}
     match kind:
         case "apart":
             return frozenset(link for link in links if (link[0] in some) != (link[1] in some))
@@ -106,7 +106,7 @@ def cut_links(dice: Dice, run: LockstepRun, kind: str) -> frozenset[tuple[str, s
         case "mute":
             return frozenset(link for link in links if link[0] in some)
         case "links":
-            return frozenset(link for link in links if dice.chance(0.3))
+            return frozenset(link for link in links if rng.chance(0.3))
     return frozenset()
 
 
@@ -114,16 +114,16 @@ class EventChooser:
     """Chooses the events of a run."""
 
     def __init__(self, run: LockstepRun, seed: int) -> None:
-        self._run, self._dice = run, Dice(seed)
+        self._run, self._rng = run, Rng(seed)
         self._now, self._leaderless_tries = run.next_number - 1, 0
-        self._phase = Phase(self._dice, run, self._now)
+        self._phase = Phase(self._rng, run, self._now)
 
     def next(self) -> LockstepEvent:
         """Return the next event. It may have no effect."""
         self._now += 1
         if self._now >= self._phase.until or self._leaderless_tries > MAX_LEADERLESS_TRIES:
-            before, keeps_cut = self._phase, not self._leaderless_tries and self._dice.chance(SAME_CUT)
-            self._phase, self._leaderless_tries = Phase(self._dice, self._run, self._now), 0
+            before, keeps_cut = self._phase, not self._leaderless_tries and self._rng.chance(SAME_CUT)
+            self._phase, self._leaderless_tries = Phase(self._rng, self._run, self._now), 0
             if keeps_cut:
                 self._phase.cut, self._phase.holds = before.cut, before.holds
         messages = self._run.messages
@@ -133,34 +133,34 @@ class EventChooser:
         if crash is not None:
             return crash
         event = self._repeat() or self._deliver() or self._input()
-        if self._dice.chance(self._phase.crash_within):
-            event = replace(event, crash_after=1 + self._dice.below(MAX_CRASH_AFTER - 1))
+        if self._rng.chance(self._phase.crash_within):
+            event = replace(event, crash_after=1 + self._rng.below(MAX_CRASH_AFTER - 1))
         return event
 
     def _crash(self) -> LockstepEvent | None:
         """Maybe crash or restart a server; half of the crashes hit a leader."""
-        dice, run = self._dice, self._run
+        rng, run = self._rng, self._run
         up, down = run.up, sorted(run.down, key=run.servers.index)
-        if down and (not up or dice.chance(self._phase.restart_chance)):
-            return LockstepEvent(self._now, "restart", dice.one_of(down))
+        if down and (not up or rng.chance(self._phase.restart_chance)):
+            return LockstepEvent(self._now, "restart", rng.one_of(down))
         factor = 1.0 if len(up) > majority(len(run.servers)) else MAJORITY_LOSS_FACTOR
-        if dice.chance(self._phase.crash_chance * factor):
+        if rng.chance(self._phase.crash_chance * factor):
             leaders = run.leaders
-            return LockstepEvent(self._now, "crash", dice.one_of(leaders if leaders and dice.chance(0.5) else up))
+            return LockstepEvent(self._now, "crash", rng.one_of(leaders if leaders and rng.chance(0.5) else up))
         return None
 
     def _repeat(self) -> LockstepEvent | None:
         """Maybe deliver an old message: a duplicate, or one that was set aside."""
-        old, dice = self._run.messages.old, self._dice
-        if old and dice.chance(self._phase.repeat_chance):
-            sent = old[max(dice.below(len(old)) for _ in range(OLD_MESSAGE_DRAWS))]
+        old, rng = self._run.messages.old, self._rng
+        if old and rng.chance(self._phase.repeat_chance):
+            sent = old[max(rng.below(len(old)) for _ in range(OLD_MESSAGE_DRAWS))]
             return sent.delivery(self._now) if self._arrives(sent) else None
         return None
 
     def _deliver(self) -> LockstepEvent | None:
         """Maybe deliver a waiting message."""
         leaders = self._run.leaders
-        if self._dice.chance(self._phase.input_chance * (1.0 if leaders else self._phase.leaderless_factor)):
+        if self._rng.chance(self._phase.input_chance * (1.0 if leaders else self._phase.leaderless_factor)):
             return None
         sent = self._draw()
         self._leaderless_tries += sent is None and not leaders
@@ -171,15 +171,15 @@ class EventChooser:
 
     def _draw(self) -> SentMessage | None:
         """Draw a waiting message that can be delivered; some are set aside on the way."""
-        messages, dice = self._run.messages, self._dice
+        messages, rng = self._run.messages, self._rng
         for _ in range(len(messages.waiting)):
             if not messages.waiting:
                 return None
-            drawn = [dice.below(len(messages.waiting)) for _ in range(self._phase.draws)]
+            drawn = [rng.below(len(messages.waiting)) for _ in range(self._phase.draws)]
             sent = messages.waiting[max(drawn) if self._phase.newest else min(drawn)]
             if messages.network == "fifo":
                 sent = next(other for other in messages.waiting if other.link == sent.link)
-            if dice.chance(self._phase.loss):
+            if rng.chance(self._phase.loss):
                 messages.set_aside(sent)
             elif self._arrives(sent):
                 return sent
@@ -189,13 +189,13 @@ class EventChooser:
 
     def _input(self) -> LockstepEvent:
         """Draw an input other than a message, mostly one that fits the role of the server."""
-        dice, run, phase = self._dice, self._run, self._phase
+        rng, run, phase = self._rng, self._run, self._phase
         up = run.up
-        if run.spares and run.leaders and dice.chance(CHANGE_CHANCE):
-            member, to = dice.one_of(run.servers), dice.one_of(get_args(Membership))
+        if run.spares and run.leaders and rng.chance(CHANGE_CHANCE):
+            member, to = rng.one_of(run.servers), rng.one_of(get_args(Membership))
             return LockstepEvent(self._now, "change", run.leaders[0], member=member, to=to)
-        if dice.chance(RANDOM_INPUT):
-            return LockstepEvent(self._now, dice.one_of(tuple(INPUT_RATES)), dice.one_of(up))
+        if rng.chance(RANDOM_INPUT):
+            return LockstepEvent(self._now, rng.one_of(tuple(INPUT_RATES)), rng.one_of(up))
         choices: list[tuple[EventKind, str, float]] = []
         for server in up:
             if run.states[server].role == "leader":
@@ -204,7 +204,7 @@ class EventChooser:
                 others_rate = 1.0 if server == phase.favourite else phase.others_rate
                 choices.append(("timeout", server, phase.rates["timeout"] * others_rate + MIN_TIMEOUT_RATE))
         if not sum(rate for _, _, rate in choices):
-            return LockstepEvent(self._now, "heartbeat", dice.one_of(up))
-        kind, server, _ = choices[dice.weighted([rate for _, _, rate in choices])]
+            return LockstepEvent(self._now, "heartbeat", rng.one_of(up))
+        kind, server, _ = choices[rng.weighted([rate for _, _, rate in choices])]
         self._leaderless_tries += kind == "timeout" and not run.leaders
         return LockstepEvent(self._now, kind, server)

@@ -1,4 +1,4 @@
-"""Schedules that break a rule: repeat them, shorten them, and save them to files."""
+"""Schedules that break a rule: repeat them, shrink them, and save them to files."""
 
 from collections.abc import Callable, Sequence
 from operator import attrgetter
@@ -43,7 +43,7 @@ def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
 
 
 class ScheduleShrinker:
-    """Shortens a schedule that breaks a rule, by further runs of the same peer.
+    """Shrinks a schedule that breaks a rule, by further runs of the same peer.
 
     `runs` and `requests` count them.
     """

@@ -17,12 +17,14 @@ from functools import cache, partial
 from itertools import permutations, product
 from typing import Any, NamedTuple
 
-from raftproof.budget import Budget, LimitError, Limits, Progress
+from raftproof.budget import Budget, LimitError
 from raftproof.engine.audit.determinism import Answers
+from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.behaviour import MAX_CACHED
 from raftproof.engine.covering.search import refuse_unless_valid
 from raftproof.engine.jit.tiering import interpreting
 from raftproof.engine.monitor import Monitor
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample
 from raftproof.engine.semantics import Semantics, describe
 from raftproof.engine.simulation.scheduler import Faults
@@ -168,7 +170,7 @@ class LocalSearch:
         return self._summaries.number(summary)
 
 
-class MergedJudge:
+class MergedEvaluator:
     """Evaluates a property of states for every combination of nodes, once for each distinct view."""
 
     def __init__(self, checked: Property, tables: Tables, node_sets: Sets, tick: Callable[[], None]) -> None:
@@ -194,33 +196,28 @@ class MergedJudge:
 
 
 class MergingSearch:
-    """One merging search. Read the results from its fields after `run`; `undecided` says why there is no verdict."""
+    """The `Engine` of mode "merging"."""
 
     counterexample: Counterexample | None = None
-    all_states = local_tuples = stuck = growth = None
+    all_states = local_tuples = stuck = warning = None
 
-    def __init__(
-        self,
-        system: System,
-        properties: Sequence[Property],
-        limits: Limits,
-        progress: Callable[[Progress], None] | None = None,
-        symmetry: bool = True,
-    ) -> None:
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
         refuse_unless_valid(system, properties, "merging")
         if system.summarize is None:
             raise UsageError('merging mode needs a system with a summarize function; or use mode="covering"')
-        self.semantics, self.limits, self.budget = Semantics(system), limits, Budget(limits, progress)
+        self.semantics = Semantics(system)
+        self.limits = options.limits
+        self.budget = Budget(options.limits, options.progress)
         self.monitor, self._merged_monitor = Monitor(properties), Monitor(properties)
-        self.symmetry = Symmetry(system, symmetry, self.monitor.steps_tell_names_apart)
+        self.symmetry = Symmetry(system, options.symmetry, self.monitor.steps_tell_names_apart)
         self.tables = Tables(self.semantics, self.symmetry, self._merged_monitor)
         self.transitions = self.depth = self._ticks = 0
         self.limit: str | None = None
-        self.undecided: str | None = None
+        self.inconclusive_reason: str | None = None
         self.visited_all = False
         self._local = LocalSearch(self.tables, system.summarize, self._tick)
         self._judges = [
-            MergedJudge(p, self.tables, self._local.node_sets, self._tick) for p in self.monitor.state_properties
+            MergedEvaluator(p, self.tables, self._local.node_sets, self._tick) for p in self.monitor.state_properties
         ]
         self._merged: dict[Numbers, tuple[Numbers, Numbers]] = {}  # ghost and summaries -> nodes and inboxes
         self._grown: dict[Numbers, None] = {}  # keys of the states to expand, in order
@@ -238,6 +235,20 @@ class MergingSearch:
     def local_transitions(self) -> int:
         return self.tables.local_transitions
 
+    @property
+    def uses_symmetry(self) -> bool:
+        return self.symmetry.is_used
+
+    @property
+    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.tables.monitor.judged_steps
+
+    def fingerprints(self) -> bytes:
+        return b""
+
+    def verify_symmetry(self) -> None:
+        verify_symmetric(self.semantics, self.symmetry, self.answers(), ())
+
     def answers(self) -> Answers:
         return self.tables.calls()
 
@@ -253,14 +264,14 @@ class MergingSearch:
             with interpreting():  # the tables use a few small kernels
                 self._explore()
         except BrokenStepError as error:
-            self.undecided = f"{error.name!r} may be violated"
+            self.inconclusive_reason = f"{error.name!r} may be violated"
         except (LimitError, MemoryError):
             raise
         except Exception as error:  # a model need not be prepared for unreachable states
-            self.undecided = f"a merged state causes {describe(error)}"
-        if not self.undecided:
+            self.inconclusive_reason = f"a merged state causes {describe(error)}"
+        if not self.inconclusive_reason:
             self._find_witnesses()
-        self.visited_all = not self.undecided
+        self.visited_all = not self.inconclusive_reason
 
     def _begin(self) -> None:
         initial, local = self.semantics.initial(), self._local
@@ -279,7 +290,7 @@ class MergingSearch:
                 self._tick()
                 self._expand(key)
                 self._judge(key)
-                if self.undecided:
+                if self.inconclusive_reason:
                     return
             self.depth += bool(self._grown)
 
@@ -332,7 +343,7 @@ class MergingSearch:
         nodes, _ = self._merged[key]
         for judge in [judge for judge in self._judges if judge.finds(nodes, key[0])]:
             if judge.property.kind is Kind.ALWAYS:
-                self.undecided = f"{judge.property.name!r} may be violated"
+                self.inconclusive_reason = f"{judge.property.name!r} may be violated"
                 return
             self._merged_monitor.witness_depth[judge.property.name] = self.depth
             self._judges.remove(judge)
@@ -350,7 +361,7 @@ class MergingSearch:
             wanted = [witness for witness in wanted if witness.name not in found]
             if not wanted:
                 return
-        self.undecided = f"{wanted[0].name!r} may be unreachable"
+        self.inconclusive_reason = f"{wanted[0].name!r} may be unreachable"
 
     def _tick(self) -> None:
         if self._ticks % WATCH_EVERY == 0:

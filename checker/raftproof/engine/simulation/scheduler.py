@@ -58,7 +58,7 @@ TRIES = 60
 """Number of impossible events to draw in a row before the walk ends."""
 
 
-class Habits(NamedTuple):
+class SwarmProfile(NamedTuple):
     """Random parameters that distinguish one walk from another."""
 
     loss: float
@@ -68,7 +68,7 @@ class Habits(NamedTuple):
     draws: int
 
 
-class Dice:
+class Rng:
     """Random choices that are the same in all versions of Python."""
 
     def __init__(self, seed: int) -> None:
@@ -87,7 +87,7 @@ class Dice:
         return self._random.choices(range(len(weights)), weights)[0]
 
 
-class Mail:
+class MessagePool:
     """The messages that a walk may deliver: waiting ones in sending order, and some old ones.
 
     On a set, old messages can always be delivered again, and a lost message is simply an old one.
@@ -99,20 +99,20 @@ class Mail:
         self._vanishes = network is not Network.DUPLICATING
         self._in_order = network is Network.FIFO
 
-    def send(self, envelopes: Sequence[Envelope], dice: Dice) -> None:
+    def send(self, envelopes: Sequence[Envelope], rng: Rng) -> None:
         self.waiting.extend(envelopes)
         while len(self.waiting) > MOST_WAITING and not self._vanishes:
-            self.gone(0, dice)
+            self.gone(0, rng)
 
-    def draw(self, dice: Dice, draws: int) -> int:
+    def draw(self, rng: Rng, draws: int) -> int:
         """Return the position of a deliverable message; at least one must be waiting."""
-        position = min(dice.below(len(self.waiting)) for _ in range(draws))
+        position = min(rng.below(len(self.waiting)) for _ in range(draws))
         if self._in_order:
             link = self.waiting[position][:2]
             return next(earlier for earlier, envelope in enumerate(self.waiting) if envelope[:2] == link)
         return position
 
-    def gone(self, position: int, dice: Dice) -> None:
+    def gone(self, position: int, rng: Rng) -> None:
         """Record that a waiting message was delivered or lost."""
         envelope = self.waiting.pop(position)
         if self._vanishes:
@@ -120,27 +120,27 @@ class Mail:
         if len(self.old) < MOST_OLD:
             self.old.append(envelope)
         else:
-            self.old[dice.below(MOST_OLD)] = envelope
+            self.old[rng.below(MOST_OLD)] = envelope
 
 
-class Chooser:
+class Scheduler:
     """Chooses the events of one walk."""
 
     def __init__(self, system: System, run: Run, seed: int, faults: Faults, rates: Mapping[Value, float]) -> None:
         self._run = run
-        self._dice = Dice(seed)
-        self._habits = Habits(
-            loss=faults.loss * self._dice.one_of(PARTS),
-            repeats=faults.repeats * self._dice.one_of(PARTS),
-            partitions=faults.partitions * self._dice.one_of(PARTS),
-            inputs=self._dice.one_of(INPUTS),
-            draws=self._dice.one_of(DRAWS),
+        self._rng = Rng(seed)
+        self._profile = SwarmProfile(
+            loss=faults.loss * self._rng.one_of(PARTS),
+            repeats=faults.repeats * self._rng.one_of(PARTS),
+            partitions=faults.partitions * self._rng.one_of(PARTS),
+            inputs=self._rng.one_of(INPUTS),
+            draws=self._rng.one_of(DRAWS),
         )
         self._base_rates = rates
         self._rates: dict[Value, float] = {}
         self._kinds = Kinds(run.semantics)
-        self._mail = Mail(system.network)
-        self._mail.send(run.semantics.initial_messages, self._dice)
+        self._pool = MessagePool(system.network)
+        self._pool.send(run.semantics.initial_messages, self._rng)
         self._loses_by_event = may_lose(system)
         self._loses_in_silence = system.network is Network.DUPLICATING
         self._group: list[bool] | None = None
@@ -162,45 +162,45 @@ class Chooser:
     def _partition(self) -> None:
         if self._group is not None and self._now >= self._until:
             self._group = None
-        if self._group is None and self._dice.chance(self._habits.partitions):
-            self._group = [self._dice.chance(0.5) for _ in self._run.processes]
-            self._until = self._now + SHORTEST_PARTITION + self._dice.below(LONGEST_PARTITION - SHORTEST_PARTITION)
+        if self._group is None and self._rng.chance(self._profile.partitions):
+            self._group = [self._rng.chance(0.5) for _ in self._run.processes]
+            self._until = self._now + SHORTEST_PARTITION + self._rng.below(LONGEST_PARTITION - SHORTEST_PARTITION)
 
     def _arrives(self, envelope: Envelope) -> bool:
         return self._group is None or self._group[envelope.to] == self._group[envelope.sender]
 
     def _proposals(self) -> Iterator[tuple[Event, int | None]]:
         """Yield candidate events, of which one is taken, with the positions of waiting messages."""
-        dice, mail = self._dice, self._mail
-        if mail.old and dice.chance(self._habits.repeats):
+        rng, pool = self._rng, self._pool
+        if pool.old and rng.chance(self._profile.repeats):
             yield from self._repeat()
-        elif mail.waiting and not dice.chance(self._habits.inputs):
+        elif pool.waiting and not rng.chance(self._profile.inputs):
             yield from self._deliver()
         else:
             yield from self._input()
-            if not mail.waiting and mail.old:
+            if not pool.waiting and pool.old:
                 yield from self._repeat()
 
     def _repeat(self) -> Iterator[tuple[Event, int | None]]:
-        envelope = self._dice.one_of(self._mail.old)
+        envelope = self._rng.one_of(self._pool.old)
         if self._arrives(envelope):
             yield Event(envelope.to, Deliver(envelope.sender, envelope.message)), None
 
     def _deliver(self) -> Iterator[tuple[Event, int | None]]:
         """Deliver or lose a waiting message; messages across a partition are lost."""
-        position = self._mail.draw(self._dice, self._habits.draws)
-        envelope = self._mail.waiting[position]
+        position = self._pool.draw(self._rng, self._profile.draws)
+        envelope = self._pool.waiting[position]
         arrives = self._arrives(envelope)
-        is_lost = not arrives or self._dice.chance(self._habits.loss)
+        is_lost = not arrives or self._rng.chance(self._profile.loss)
         delivery = Event(envelope.to, Deliver(envelope.sender, envelope.message))
         if is_lost and self._loses_in_silence:
-            self._mail.gone(position, self._dice)
+            self._pool.gone(position, self._rng)
         elif is_lost and self._loses_by_event:
             yield delivery._replace(lost=True), position
         elif arrives:
             yield delivery, position
             if self._loses_in_silence:  # do not retry it as a new message: something forbids it now
-                self._mail.gone(position, self._dice)
+                self._pool.gone(position, self._rng)
 
     def _input(self) -> Iterator[tuple[Event, int | None]]:
         """Draw a process and a kind of input, then any input of that kind or the next in order."""
@@ -210,18 +210,18 @@ class Chooser:
             for kind, inputs in self._kinds.of(pid, local).items()
         ]
         if choices:
-            chosen = self._dice.weighted([self._rate(kind) for _, kind, _ in choices])
+            chosen = self._rng.weighted([self._rate(kind) for _, kind, _ in choices])
             pid, kind, inputs = choices[chosen]
-            yield Event(pid, self._dice.one_of(inputs)), None
+            yield Event(pid, self._rng.one_of(inputs)), None
             yield Event(pid, self._kinds.next(kind, inputs)), None
 
     def _rate(self, kind: Value) -> float:
         if kind not in self._rates:
-            self._rates[kind] = self._base_rates.get(kind, 1.0) * self._dice.one_of(FACTORS)
+            self._rates[kind] = self._base_rates.get(kind, 1.0) * self._rng.one_of(FACTORS)
         return self._rates[kind]
 
     def _note(self, taken: Taken, position: int | None) -> None:
         if position is not None:
-            self._mail.gone(position, self._dice)
+            self._pool.gone(position, self._rng)
         self._kinds.taken(taken)
-        self._mail.send(taken.move.envelopes, self._dice)
+        self._pool.send(taken.move.envelopes, self._rng)

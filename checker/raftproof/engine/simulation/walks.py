@@ -13,8 +13,8 @@ from raftproof.engine.behaviour import MAX_CACHED, Run
 from raftproof.engine.monitor import Monitor, require_distinct_names
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, explained, shortened
-from raftproof.engine.simulation.scheduler import Chooser, Faults
+from raftproof.engine.shrinking import counterexample, explained, shrink_behaviour
+from raftproof.engine.simulation.scheduler import Faults, Scheduler
 from raftproof.errors import UsageError
 from raftproof.model import Kind, Property, Step, System, Value
 from raftproof.model.properties import RAISED
@@ -66,7 +66,7 @@ class Simulation:
     - `walks`: walks begun; `ended_early`: those that reached a state where nothing new could happen.
     - `steps`: all events; `changes`: events that changed anything.
     - `walk`: number of the walk that found the violation; `walk_seed`: the seed that makes it the first walk.
-    - `found_after`: events of that walk; `counterexample`: the shortened walk, None after an early Ctrl-C.
+    - `found_after`: events of that walk; `counterexample`: the shrunk walk, None after an early Ctrl-C.
     """
 
     verdict: Verdict
@@ -89,7 +89,7 @@ class Simulation:
 
     @property
     def steps_per_second(self) -> float:
-        """Steps per second, including the time to shorten a violation."""
+        """Steps per second, including the time to shrink a violation."""
         return self.steps / self.seconds if self.seconds else 0.0
 
 
@@ -115,13 +115,13 @@ def simulate(
     - `rates`: how often each kind of input (see `raftproof.engine.behaviour.kind_of`) is drawn, relative to others;
       default 1.
     - `measure`: computes figures of a walk.
-    - `max_seconds`: time limit for the walks, but not for shortening a violation.
+    - `max_seconds`: time limit for the walks, but not for shrinking a violation.
     - `progress`: called a few times a second. `states` counts steps so far, `depth` those of the current walk,
       `frontier` the remaining walks.
     - `record`: called for each step of the first walk. `bounds`: copied to the result.
 
     Raises UsageError for invalid arguments, and if it finds that the model is not deterministic. Ctrl-C ends the walks
-    with the verdict "inconclusive"; while a violation is being shortened, it returns the shortest one so far.
+    with the verdict "inconclusive"; while a violation is being shrink_behaviour, it returns the shortest one so far.
     """
     refuse_unless_valid(properties, seed, steps, walks)
     simulator = Simulator(system, properties, faults or Faults(), rates or {}, measure)
@@ -193,7 +193,7 @@ class Walk:
         self.idle = 0
         self.changes = 0
         self.record: Record | None = None
-        self._chooser = Chooser(semantics.system, self.run, seed, faults, rates)
+        self._scheduler = Scheduler(semantics.system, self.run, seed, faults, rates)
         self.broken = self.monitor.broken_by_start(semantics.first_steps)
         self.broken = self.broken or self.monitor.broken_by_state(self.run.judged(), 0)
 
@@ -204,7 +204,7 @@ class Walk:
 
     def step(self) -> None:
         """Take one event and judge it; set `broken` if it violates a property."""
-        taken = self._chooser.take()
+        taken = self._scheduler.take()
         if taken is None:
             self.idle = MOST_IDLE + 1
             return
@@ -259,7 +259,7 @@ class Simulator:
             finally:
                 self._count(walk)
             if walk.broken is not None:
-                found = shortened(self._semantics, self._properties, walk.broken, walk.events)
+                found = shrink_behaviour(self._semantics, self._properties, walk.broken, walk.events)
                 if found is None:
                     raise RuntimeError(f"the walk does not violate {walk.broken!r} again: this is a bug in the checker")
                 executed = counterexample(Semantics(self._semantics.system), walk.broken, found)

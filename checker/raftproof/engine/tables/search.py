@@ -1,6 +1,6 @@
 """The common parts of the searches in compiled code."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
 from functools import reduce
@@ -10,15 +10,17 @@ from typing import Any, NamedTuple, TypeVar
 import msgspec
 import numpy as np
 
-from raftproof.budget import Budget, Limits, Progress, available_cores
+from raftproof.budget import Budget, available_cores
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.audit.growth import GrowthDetector
+from raftproof.engine.audit.orbits import verify_symmetric
 from raftproof.engine.jit.kernel import IS_INTERPRETED
 from raftproof.engine.jit.tiering import Compilation, interpreting
 from raftproof.engine.monitor import Monitor
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, Event
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, shortened
+from raftproof.engine.shrinking import counterexample, shrink_behaviour
 from raftproof.engine.symmetry import Symmetry
 from raftproof.engine.tables import kernels
 from raftproof.engine.tables.columns import Array, IntegerMap, waiting
@@ -26,7 +28,7 @@ from raftproof.engine.tables.evaluator import CombinationEvaluator
 from raftproof.engine.tables.kernels import MOVE, CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, fill_slots
 from raftproof.engine.tables.transitions import BrokenStepError, Tables
-from raftproof.model import Property, System
+from raftproof.model import Property, System, Value
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -140,36 +142,30 @@ class Chunk(NamedTuple):
 
 
 class CompiledSearch:
-    """One search on `workers` threads. Read the results from its fields after `run`.
+    """The common part of the exact and the covering `Engine`.
 
     Subclasses define how to expand a chunk, how to keep the states found, and what to do about a broken step.
     """
 
     mode: str
 
-    def __init__(
-        self,
-        system: System,
-        properties: Sequence[Property],
-        limits: Limits,
-        progress: Callable[[Progress], None] | None = None,
-        symmetry: bool = True,
-        workers: int | None = None,
-    ) -> None:
+    def __init__(self, system: System, properties: Sequence[Property], options: SearchOptions) -> None:
         self.semantics = Semantics(system)
         self.monitor = Monitor(properties)
-        self.symmetry = Symmetry(system, symmetry, self.monitor.steps_tell_names_apart)
-        self.limits, self.budget = limits, Budget(limits, progress)
-        self.growth = GrowthDetector(self.semantics, limits)
+        self.symmetry = Symmetry(system, options.symmetry, self.monitor.steps_tell_names_apart)
+        self.limits = options.limits
+        self.budget = Budget(options.limits, options.progress)
+        self.growth = GrowthDetector(self.semantics, options.limits)
         self.tables = Tables(self.semantics, self.symmetry, self.monitor)
         self.combinations = Combinations(self.symmetry, self.tables)
         self.transitions = self.depth = self.stuck = 0
         self.limit: str | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
+        self.inconclusive_reason: str | None = None
         self._processes = len(system.processes)
         self._judge = CombinationEvaluator(self.tables, self.monitor)
-        self._threads = Threads(workers)
+        self._threads = Threads(options.workers)
         self._outputs: list[Any] = []
         self._compilation = Compilation(self.mode, self.budget)
         with interpreting():
@@ -194,6 +190,29 @@ class CompiledSearch:
     def local_tuples(self) -> int:
         """Number of distinct combinations of process states and ghost, including renamings."""
         return int((len(self.symmetry.permutations) // self.combinations.ties).sum())
+
+    @property
+    def uses_symmetry(self) -> bool:
+        return self.symmetry.is_used
+
+    @property
+    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.tables.monitor.judged_steps
+
+    @property
+    def warning(self) -> str | None:
+        return self.growth.warning
+
+    @property
+    def probed_once(self) -> Sequence[tuple[int, Value, Value]]:
+        """The deliveries that were executed under only one permutation, as (pid, state, input)."""
+        return ()
+
+    def fingerprints(self) -> bytes:
+        return self.combinations.fingerprints()
+
+    def verify_symmetry(self) -> None:
+        verify_symmetric(self.semantics, self.symmetry, self.answers(), self.probed_once)
 
     def answers(self) -> Answers:
         return self.tables.calls()
@@ -263,7 +282,7 @@ class CompiledSearch:
         for events in candidates:
             for names in self.symmetry.permutations:
                 named = [self.symmetry.event(event, names) for event in events]
-                found = shortened(self.semantics, self.monitor.properties, name, named)
+                found = shrink_behaviour(self.semantics, self.monitor.properties, name, named)
                 if found is not None:
                     self.counterexample = counterexample(self.semantics, name, found)
                     return

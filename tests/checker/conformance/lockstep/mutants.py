@@ -6,7 +6,7 @@ from typing import NamedTuple
 class Found(NamedTuple):
     """The rule from which a mutant differs first in a cluster of so many servers, after how many requests of seed 1.
 
-    `shortest` is the length of the shortened schedule, `promise` the promise that is broken later, "" if none is.
+    `shortest` is the length of the shrunk schedule, `promise` the promise that is broken later, "" if none is.
     """
 
     rule: str

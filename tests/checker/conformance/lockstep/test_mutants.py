@@ -55,7 +55,7 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
     def begin() -> LockstepRun:
         return plan.begin(ReferencePeer(MUTANTS[name].variant, name), outcome.last.seed)
 
-    run = ScheduleShrinker(begin, found.rule, LockstepPlan().shorten_requests).shrink(outcome.last.events)
+    run = ScheduleShrinker(begin, found.rule, LockstepPlan().shrink_requests).shrink(outcome.last.events)
     assert run is not None
     assert run.rejection is not None
     assert (run.rejection.rule, len(run.events)) == (found.rule, found.shortest)

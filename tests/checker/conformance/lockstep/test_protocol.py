@@ -77,7 +77,7 @@ STOPPING_PROCESSES = {
 @pytest.mark.parametrize(("text", "reason"), STOPPING_PROCESSES.values(), ids=STOPPING_PROCESSES)
 def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> None:
     with closing(Adapter(program(text))) as peer:
-        judgement = judge_peer(peer, LockstepPlan(servers=1, steps=10, shorten_requests=2))
+        judgement = judge_peer(peer, LockstepPlan(servers=1, steps=10, shrink_requests=2))
     assert judgement.rejection is not None
     assert judgement.rejection.rule == "No Panic"
     with closing(Adapter(program(text))) as peer:
@@ -152,7 +152,7 @@ def test_an_adapter_that_ends_between_runs_is_a_bad_one() -> None:
 
 
 def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
-    """Then the broken rule cannot be reproduced, and the schedule cannot be shortened."""
+    """Then the broken rule cannot be reproduced, and the schedule cannot be shrunk."""
     begun = []
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:

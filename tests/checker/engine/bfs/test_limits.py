@@ -10,6 +10,7 @@ from raftproof import Result, check, recoverable
 from raftproof.budget import Budget, Limits, MemoryLimitError, peak_memory
 from raftproof.engine.bfs import recovery
 from raftproof.engine.bfs.search import ExactSearch, ShardTables
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.tables.transitions import Tables
 from tests.support.models.monoraft import monoraft
 
@@ -57,7 +58,7 @@ def test_what_can_be_afforded() -> None:
 
 def test_shards_ask_before_they_grow() -> None:
     asked: list[int] = []
-    search = ExactSearch(monoraft(), [], Limits(), None, False, 1)
+    search = ExactSearch(monoraft(), [], SearchOptions(symmetry=False, workers=1))
     search.shards = [ShardTables(3, asked.append) for _ in search.shards]
     search.run()
     assert search.states == STATES

@@ -7,8 +7,8 @@ from unittest.mock import patch
 import pytest
 
 from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, check, sometimes
-from raftproof.budget import Limits
 from raftproof.engine.covering.search import CoveringSearch
+from raftproof.engine.protocol import SearchOptions
 
 covering_module = sys.modules[CoveringSearch.__module__]
 
@@ -44,7 +44,7 @@ class Receiver:
 
 
 def search(system: System, properties: Any = (), first_guess: int = 1) -> CoveringSearch:
-    found = CoveringSearch(system, properties, Limits())
+    found = CoveringSearch(system, properties, SearchOptions())
     with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
         found.run()
     return found

@@ -9,10 +9,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import Deliver, Network, Progress, Property, Send, Step, System, always, check, sometimes
-from raftproof.budget import Limits
 from raftproof.engine import GlobalState
 from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.merging.search import MergingSearch
+from raftproof.engine.protocol import SearchOptions
 from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
@@ -43,8 +43,8 @@ def combinations(search: CoveringSearch | MergingSearch) -> set[GlobalState]:
 @settings(max_examples=cases(400))
 @given(systems, st.booleans())
 def test_every_reachable_combination_is_in_a_merged_state(system: System, symmetry: bool) -> None:
-    merged = combinations(MergingSearch(system, [], Limits(), symmetry=symmetry))
-    assert merged >= combinations(CoveringSearch(system, [], Limits()))
+    merged = combinations(MergingSearch(system, [], SearchOptions(symmetry=symmetry)))
+    assert merged >= combinations(CoveringSearch(system, [], SearchOptions()))
 
 
 @settings(max_examples=cases(400))
@@ -68,8 +68,8 @@ def test_verdicts_are_those_of_covering_mode(system: System, properties: list[Pr
 )
 def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
     system = raft_system(bounds)
-    merged = combinations(MergingSearch(system, raft_properties(bounds), Limits()))
-    assert merged >= combinations(CoveringSearch(system, [], Limits()))
+    merged = combinations(MergingSearch(system, raft_properties(bounds), SearchOptions()))
+    assert merged >= combinations(CoveringSearch(system, [], SearchOptions()))
 
 
 @pytest.mark.thorough(but=["count-old-votes", "match-goes-back", "append-behind-snapshot"])
@@ -79,10 +79,10 @@ def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bound
 def test_no_harmful_mutant_holds(name: str) -> None:
     mutant = MUTANTS[name]
     claims = [claim for claim in safety(mutant.bounds) if claim.name == mutant.violates]
-    search = MergingSearch(raft_system(mutant.bounds, mutant.variant), claims, Limits())
+    search = MergingSearch(raft_system(mutant.bounds, mutant.variant), claims, SearchOptions())
     search.run()
     assert not search.visited_all
-    assert str(search.undecided).endswith("may be violated")
+    assert str(search.inconclusive_reason).endswith("may be violated")
 
 
 class Coin:

@@ -17,10 +17,11 @@ from raftproof import Deliver, Network, Send, Step, System, always, recoverable,
 from raftproof.budget import Limits
 from raftproof.engine import Event, Faults, shrinking
 from raftproof.engine.behaviour import Run, kind_of
+from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, execute, first_violation, shortened
-from raftproof.engine.simulation.scheduler import Chooser, Dice
+from raftproof.engine.shrinking import counterexample, execute, first_violation, shrink_behaviour
+from raftproof.engine.simulation.scheduler import Rng, Scheduler
 from raftproof.engine.simulation.walks import Walk, seed_of_walk
 from raftproof.errors import UsageError
 from raftproof.model import Property
@@ -58,7 +59,7 @@ def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int)
 @settings(max_examples=cases(200))
 @given(NETWORKS, SEEDS)
 def test_a_walk_meets_only_what_can_be_met(system: System, seed: int) -> None:
-    reference = ReferenceSearch(system, [], Limits(max_states=2_000))
+    reference = ReferenceSearch(system, [], SearchOptions(Limits(max_states=2_000)))
     reference.run()
     if reference.limit is not None:
         return
@@ -87,7 +88,7 @@ def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
     for position in range(example.length):
         shorter = execute(Semantics(system), [*example.events[:position], *example.events[position + 1 :]])
         assert shorter is None or first_violation(Semantics(system), claims, shorter) is None
-    reference = ReferenceSearch(system, claims, Limits(max_states=4_000))
+    reference = ReferenceSearch(system, claims, SearchOptions(Limits(max_states=4_000)))
     reference.run()
     assert reference.limit is not None or reference.counterexample is not None
 
@@ -164,9 +165,9 @@ def test_a_walk_does_not_depend_on_hashes() -> None:
 
 def test_the_dice_are_the_same_everywhere() -> None:
     """Numbers written down once: a change would give every seed another walk."""
-    dice = Dice(1)
-    assert [dice.below(100) for _ in range(8)] == [13, 84, 76, 25, 49, 44, 65, 78]
-    assert [dice.weighted([1, 0, 3]) for _ in range(8)] == [0, 0, 2, 2, 2, 0, 2, 2]
+    rng = Rng(1)
+    assert [rng.below(100) for _ in range(8)] == [13, 84, 76, 25, 49, 44, 65, 78]
+    assert [rng.weighted([1, 0, 3]) for _ in range(8)] == [0, 0, 2, 2, 2, 0, 2, 2]
     assert seed_of_walk(1, 0) == 1
     assert seed_of_walk(1, 1) == 624_792_847
 
@@ -232,11 +233,11 @@ def test_on_other_networks_a_loss_is_an_event_and_nothing_is_repeated(network: N
 def test_nothing_crosses_a_partition() -> None:
     system = chat(4)
     run = Run(Semantics(system))
-    chooser = Chooser(system, run, 1, Faults(), {})
-    chooser._group, chooser._until = [True, True, False, False], 500
+    scheduler = Scheduler(system, run, 1, Faults(), {})
+    scheduler._group, scheduler._until = [True, True, False, False], 500
     crossing = []
     for now in range(1_000):
-        taken = chooser.take()
+        taken = scheduler.take()
         assert taken is not None
         envelope = taken.move.event.envelope
         if envelope is not None and {envelope.to, envelope.sender} not in ({0, 1}, {2, 3}):
@@ -249,11 +250,11 @@ def test_partitions_come_and_go() -> None:
     spans = set()
     for seed in range(30):
         run = Run(Semantics(chat(4)))
-        chooser = Chooser(chat(4), run, seed, Faults(partitions=0.05), {})
+        scheduler = Scheduler(chat(4), run, seed, Faults(partitions=0.05), {})
         split = []
         for _ in range(600):
-            chooser.take()
-            split.append(chooser._group is not None)
+            scheduler.take()
+            split.append(scheduler._group is not None)
         spans.add((any(split), all(split[-1:])))
     assert {any_split for any_split, _ in spans} == {True, False}
     assert (True, False) in spans
@@ -361,14 +362,14 @@ def test_ctrl_c_ends_the_walks_with_the_figures_so_far(monkeypatch: pytest.Monke
     assert [figures.depth for figures in seen] == sorted(figures.depth for figures in seen)
 
 
-def test_ctrl_c_while_a_violation_is_shortened_keeps_the_shortest_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_ctrl_c_while_a_violation_is_shrunk_keeps_the_shortest_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shrinking, "shrink", interrupt)
     claims = [always("few", lambda state: state[1] < 5)]
     found = simulate(chat(3), claims, seed=1, steps=1_000)
     assert found.verdict == "violated"
     assert found.counterexample is not None
     assert found.counterexample.length > 5
-    monkeypatch.setattr(shrinking.Shortening, "violating", interrupt)
+    monkeypatch.setattr(shrinking.Shrinker, "violating", interrupt)
     found = simulate(chat(3), claims, seed=1, steps=1_000)
     assert (found.verdict, found.limit, found.counterexample) == ("violated", "interrupted", None)
 
@@ -421,14 +422,14 @@ def test_what_no_simulation_can_answer_is_refused(request_: Callable[[], Any], t
 # Shrinking
 
 
-def test_a_long_walk_is_shortened_quickly() -> None:
+def test_a_long_walk_is_shrunk_quickly() -> None:
     """Thousands of events, of which twenty matter."""
     claims = [always("few", lambda states, ghost: states[0][1] + states[3][1] < 20, over="cluster")]
     system = chat(4)
     events = [event for event in walk_of(system, 3, 6_000).events if event.pid != 0 or event.envelope is not None]
     events += [Event(0, "say")] * 20
     start = time.monotonic()
-    short = shortened(Semantics(system), claims, "few", events)
+    short = shrink_behaviour(Semantics(system), claims, "few", events)
     assert len(short) == 20
     assert counterexample(Semantics(system), "few", short).length == 20
     assert time.monotonic() - start < 10
@@ -452,4 +453,7 @@ def test_an_event_that_is_no_longer_possible_is_replaced_by_its_like() -> None:
     system = System([Clock(), Clock()])
     events = [Event(0, ("tick", number)) for number in range(40)] + [Event(1, Deliver(0, 40))]
     claims = [always("unheard", lambda state: state < 100)]
-    assert shortened(Semantics(system), claims, "unheard", events) == [Event(0, ("tick", 0)), Event(1, Deliver(0, 1))]
+    assert shrink_behaviour(Semantics(system), claims, "unheard", events) == [
+        Event(0, ("tick", 0)),
+        Event(1, Deliver(0, 1)),
+    ]

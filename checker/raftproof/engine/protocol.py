@@ -1,0 +1,110 @@
+"""The interface between `check` and the searches: what every engine gets, and what it must report.
+
+To add an engine, write a class that has the members of `Engine`, and add it to `ENGINES` in `checking.py`.
+"""
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass, field
+from typing import Protocol
+
+from raftproof.budget import Budget, Limits, Progress
+from raftproof.engine.audit.determinism import Answers
+from raftproof.engine.monitor import Monitor
+from raftproof.engine.result import Counterexample
+from raftproof.engine.semantics import Semantics
+from raftproof.model import Value
+
+
+@dataclass(frozen=True)
+class SearchOptions:
+    """How to search. An engine ignores the options that it has no use for; none of them changes a verdict."""
+
+    limits: Limits = field(default_factory=Limits)
+    """When to stop with the verdict "inconclusive"."""
+
+    progress: Callable[[Progress], None] | None = None
+    """Called a few times a second."""
+
+    symmetry: bool = True
+    """Whether to explore states that differ only in process names once. It needs `System.permute`."""
+
+    workers: int | None = None
+    """The number of threads; None is one per core."""
+
+
+class Engine(Protocol):
+    """One search of one system, built as `SomeSearch(system, properties, options)`. Call `run` once, then read it.
+
+    The results are attributes, not a return value, because they must stay readable when `run` ends in an exception:
+    after Ctrl-C or a lack of memory, the user still gets the figures reached.
+    """
+
+    semantics: Semantics
+    monitor: Monitor
+    """The properties, and the witnesses found."""
+
+    budget: Budget
+
+    visited_all: bool
+    """Whether the search has visited every reachable state."""
+
+    limit: str | None
+    """The limit that ended the search, such as "max_states=1000"."""
+
+    counterexample: Counterexample | None
+
+    inconclusive_reason: str | None
+    """Why the search has no verdict although it reached no limit. Only an engine that over-approximates sets it."""
+
+    def run(self) -> None:
+        """Explore until every state is visited, a property is violated, or a limit is reached.
+
+        A limit may also be raised as LimitError.
+        """
+
+    # Figures for the `Result`, which defines them. None means that the engine cannot count them.
+
+    @property
+    def states(self) -> int: ...
+
+    @property
+    def all_states(self) -> int | None: ...
+
+    @property
+    def transitions(self) -> int: ...
+
+    @property
+    def depth(self) -> int: ...
+
+    @property
+    def stuck(self) -> int | None: ...
+
+    @property
+    def local_states(self) -> int: ...
+
+    @property
+    def local_transitions(self) -> int: ...
+
+    @property
+    def local_tuples(self) -> int | None: ...
+
+    @property
+    def uses_symmetry(self) -> bool: ...
+
+    @property
+    def warning(self) -> str | None: ...
+
+    def fingerprints(self) -> bytes:
+        """Return `Result.fingerprints`; empty if the engine does not keep the combinations of process states."""
+
+    # For the audits, which look for mistakes in the model after the search.
+
+    @property
+    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
+        """The steps that the scenario has allowed, as (pid, state, input)."""
+
+    def answers(self) -> Answers:
+        """Return the calls that the search has made to the model."""
+
+    def verify_symmetry(self) -> None:
+        """Raise ModelError if a wrong `System.permute` may have hidden states. Call it only if `uses_symmetry`."""
