@@ -34,7 +34,7 @@ EVENTS: Mapping[type, str] = {
 """The event of a step by the type of its input; all others are "other"."""
 
 
-def header(names: Sequence[str], network: str = "any", source: str = "") -> Json:
+def header(names: Sequence[str], network: str = "duplicating", source: str = "") -> Json:
     """Return the first line of a trace. `names` are in the order of the server ids."""
     return {
         "format": FORMAT,

@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 
 from raftproof.conformance.lockstep import schedules
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer, replay_peer
+from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter, replay_adapter
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.errors import FormatError
 from raftproof.raft import MUTANTS
 from tests.support.fuzzing import fuzz
@@ -22,16 +22,16 @@ def test_saved_schedules(tmp_path: Path) -> None:
 
     def replay(data: bytes) -> None:
         file.write_bytes(data)
-        str(replay_peer(ReferencePeer(), schedules.read_schedule(file), str(file)))
+        str(replay_adapter(ReferenceAdapter(), schedules.read_schedule(file), str(file)))
 
     samples = []
     for name in ("half-rounded-down", "never-persist-vote"):
-        judge_peer(ReferencePeer(MUTANTS[name].variant, name), LockstepPlan(seed=1), file)
+        judge_adapter(ReferenceAdapter(MUTANTS[name].variant, name), LockstepPlan(seed=1), file)
         samples.append(file.read_bytes())
     fuzz(replay, samples, (FormatError, AdapterError))
 
 
-class Recorder(ReferencePeer):
+class Recorder(ReferenceAdapter):
     """Keeps its answers as an adapter would write them."""
 
     def __init__(self) -> None:
@@ -67,5 +67,5 @@ class Repeater:
 
 def test_answers_of_adapters() -> None:
     recorder = Recorder()
-    judge_peer(recorder, PLAN)
-    fuzz(lambda data: str(judge_peer(Repeater(data), PLAN)), [b"\n".join(recorder.lines)], (AdapterError,))
+    judge_adapter(recorder, PLAN)
+    fuzz(lambda data: str(judge_adapter(Repeater(data), PLAN)), [b"\n".join(recorder.lines)], (AdapterError,))

@@ -9,7 +9,7 @@ import pytest
 
 from raftproof.conformance import judge_trace
 from raftproof.conformance.lockstep.api import LockstepPlan, drive
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.trace.api import FormatName
 from raftproof.errors import FormatError
 from tests.conftest import ROOT, THOROUGH
@@ -25,7 +25,7 @@ EVERY = 1 if THOROUGH else 8
 
 
 def raftproof_trace(servers: int) -> bytes:
-    run = drive(ReferencePeer(), LockstepPlan(servers, steps=40, seed=3)).last
+    run = drive(ReferenceAdapter(), LockstepPlan(servers, steps=40, seed=3)).last
     assert run is not None
     return msgspec.json.Encoder().encode_lines([run.header, *run.trace])
 

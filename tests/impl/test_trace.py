@@ -130,8 +130,8 @@ def test_a_torn_step_of_the_same_term_leaves_the_role() -> None:
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 
 
-@pytest.mark.parametrize(("network", "name"), [("duplicating", "any"), ("unordered", "at-most-once"), ("fifo", "fifo")])
-def test_a_walk_is_written_as_a_trace(network: str, name: str, tmp_path: Path) -> None:
+@pytest.mark.parametrize("network", ["duplicating", "unordered", "fifo"])
+def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
     file = tmp_path / "deep" / "walk.jsonl"
     arguments = [
         "simulate",
@@ -149,7 +149,7 @@ def test_a_walk_is_written_as_a_trace(network: str, name: str, tmp_path: Path) -
     assert main([*arguments, "--network", network, "--trace", str(file)]) == 0
     first, *rest = file.read_text(encoding="utf-8").splitlines()
     header = msgspec.json.decode(first, type=steps.TraceHeader)
-    assert (header.format, header.servers, header.network) == (steps.FORMAT, ("s0", "s1", "s2"), name)
+    assert (header.format, header.servers, header.network) == (steps.FORMAT, ("s0", "s1", "s2"), network)
     taken = [msgspec.json.decode(line, type=steps.TraceStep) for line in rest]
     assert [step.event for step in taken[:3]] == ["start"] * 3
     assert {step.event for step in taken} == {"start", "timeout", "heartbeat", "propose", "receive", "other"}

@@ -17,16 +17,16 @@ from raftproof.cli import options as o
 from raftproof.cli.history import WORST_FIRST, report
 from raftproof.cli.history import history as history
 from raftproof.cli.output import counter_on_stderr, require_writable, write_file
-from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, Adapter
+from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.adapter_check import check_adapter
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
 from raftproof.conformance.lockstep.schedules import read_schedule
 from raftproof.conformance.trace.api import FORMATS as TRACE_FORMATS
 from raftproof.conformance.trace.api import judge_trace
 from raftproof.conformance.trace.conditions import allowed_conditions
-from raftproof.conformance.trace.network import NETWORKS
 from raftproof.errors import UsageError
 from raftproof.judgement import Judgement
+from raftproof.model import Network
 from raftproof.raft.rules import code_of, variant_name, variant_options
 from raftproof.report.web.page import html
 from raftproof.report.web.recordings import schedule_page
@@ -44,8 +44,8 @@ FileArgument = Annotated[str, typer.Argument(metavar="FILE", help='The recording
 NetworkOption = Annotated[
     str | None,
     o.option(
-        "any (may lose, repeat, reorder), at-most-once (may lose, reorder) or fifo (may lose). By default the "
-        "network that the trace or the peer names, or any.",
+        "duplicating (may lose, repeat, reorder), unordered (may lose, reorder) or fifo (may lose). By default the "
+        "network that the trace or the adapter names, or duplicating.",
         "NETWORK",
     ),
 ]
@@ -88,13 +88,13 @@ def trace(
     \b
     Examples:
       raftproof judge trace cluster.jsonl
-      raftproof judge trace etcd.ndjson --format etcd --network at-most-once
+      raftproof judge trace etcd.ndjson --format etcd --network unordered
       raftproof judge trace huge.ndjson.gz --format etcd
     """
     require_writable(json)
     allowed = allowed_conditions(allow or ())
     form = o.one_of("--format", format, TRACE_FORMATS)
-    named = o.one_of("--network", network, NETWORKS) if network else None
+    named = o.one_of("--network", network, Network) if network else None
     with counter_on_stderr("judge trace", "events") as progress:
         judgement = judge_trace(file, form, named, progress, allow=allowed, strict=strict)
     return report(judgement, json)
@@ -118,7 +118,7 @@ def lockstep(
     network: NetworkOption = None,
     max_seconds: o.MaxSecondsOption = None,
     timeout: Annotated[
-        float, o.option("Timeout for one answer of the peer. Time in which it waits for a CPU does not count.")
+        float, o.option("Timeout for one answer of the adapter. Time in which it waits for a CPU does not count.")
     ] = RESPONSE_TIMEOUT_S,
     save: Annotated[
         Path | None, o.option("File for the shortest rejected schedule; FILE.html draws it.", "FILE")
@@ -135,7 +135,7 @@ def lockstep(
     It goes through elections, message losses and crashes. A rejection names the broken promise of Raft and a short
     schedule that leads to it. Steps that differ from the specification without breaking a promise are listed; further
     requests then search for a schedule in which they do harm. The report compares the number of elections, writes and
-    restarts with the reference implementation's, because a peer that does nothing breaks no rule.
+    restarts with the reference implementation's, because an adapter that does nothing breaks no rule.
 
     Exit codes: 0 accept, 1 reject, 2 invalid arguments or an adapter that breaks the protocol, 3 inconclusive, 5
     differs.
@@ -143,10 +143,10 @@ def lockstep(
     \b
     Examples:
       raftproof judge lockstep --adapter "python -m raftproof.conformance.lockstep.reference_adapter" --seed 1
-      raftproof judge lockstep --adapter ./adapter --servers 5 --steps 20000 --network at-most-once --save found.json
+      raftproof judge lockstep --adapter ./adapter --servers 5 --steps 20000 --network unordered --save found.json
       raftproof judge lockstep --adapter ./adapter --replay found.json
     """
-    command = peer_command(command, rules)
+    command = adapter_command(command, rules)
     require_writable(json, save)
     allowed = allowed_conditions(allow or ())
     if check and (replay or save):
@@ -154,9 +154,9 @@ def lockstep(
     if replay is not None:
         judgement = replay_lockstep(command, replay, timeout=timeout, allow=allowed, strict=strict)
         return report(judgement, json)
-    named = o.one_of("--network", network, NETWORKS) if network else None
+    named = o.one_of("--network", network, Network) if network else None
     if check:
-        with closing(Adapter(command, timeout)) as adapter:
+        with closing(AdapterProcess(command, timeout)) as adapter:
             return report(check_adapter(adapter, named, allowed), json)
     judge = partial(
         judge_lockstep, command, servers, steps, runs=runs, network=named, max_seconds=max_seconds,
@@ -206,7 +206,7 @@ def with_schedule(judge: Callable[..., Judgement], seed: int) -> tuple[Judgement
         return judge(seed, save=file), file.read_text(encoding="utf-8") if file.exists() else ""
 
 
-def peer_command(command: str | None, rules: str | None) -> str:
+def adapter_command(command: str | None, rules: str | None) -> str:
     if (command is None) == (rules is None):
         raise UsageError("expected either --adapter COMMAND or --rules MODULE:CLASS")
     reference = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]

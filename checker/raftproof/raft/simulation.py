@@ -7,7 +7,7 @@ from raftimpl import trace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.engine import GlobalState
-from raftproof.model import Network, Step, Value
+from raftproof.model import Step, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Announcement, Crash, CrashWithin, HearsLeader, Node, core_input
@@ -58,13 +58,6 @@ def figures(state: GlobalState) -> dict[str, int]:
     }
 
 
-NETWORKS: Mapping[Network, str] = {
-    Network.DUPLICATING: "any",
-    Network.UNORDERED: "at-most-once",
-    Network.FIFO: "fifo",
-}
-
-
 class Recorder:
     """Records the steps of one walk as a trace for the oracle (docs/reference/traces.md)."""
 
@@ -72,7 +65,7 @@ class Recorder:
         self._names = [RaftLabels().process(pid) for pid in range(bounds.all_servers)]
         raft, members = bounds.raft(variant), self._names[: bounds.servers]
         starts = [trace.start_record(self._names, raft.start(pid)) for pid in range(bounds.all_servers)]
-        self.lines: list[dict[str, Any]] = [trace.header(members, NETWORKS[bounds.network], source), *starts]
+        self.lines: list[dict[str, Any]] = [trace.header(members, bounds.network.value, source), *starts]
 
     def __call__(self, pid: int, before: Value, input: Value, step: Step) -> None:
         self.lines += self._records(before, input, step)  # type: ignore[arg-type]

@@ -7,11 +7,11 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
+from raftproof.model import Network
 from raftspec.logic.evaluator import Members
 
 FORMAT = "raftproof/trace/1"
 
-NetworkName = Literal["any", "at-most-once", "fifo"]
 Role = Literal["follower", "pre-candidate", "candidate", "leader"]
 StepEvent = Literal["start", "timeout", "heartbeat", "propose", "receive", "other"]
 Number = Annotated[int, msgspec.Meta(ge=0)]
@@ -191,15 +191,14 @@ Message = (
 class TraceHeader(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """The first line. `servers` has the first configuration; all servers start with an empty log in term 0.
 
-    `network` is "any" (may lose, duplicate and reorder messages), "at-most-once" (may lose and reorder them) or "fifo"
-    (may lose them; those from one sender to one receiver arrive in order). `configuration_from` says when a server
+    `network` says which faults the messages may have. `configuration_from` says when a server
     begins to use a new configuration: when the entry is "applied" (etcd) or "appended" (thesis).
     """
 
     format: str
     servers: tuple[ServerName, ...]
     learners: tuple[ServerName, ...] = ()
-    network: NetworkName = "any"
+    network: Network = Network.DUPLICATING
     configuration_from: Literal["applied", "appended"] = "applied"
     source: str = ""
 

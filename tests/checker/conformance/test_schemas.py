@@ -9,6 +9,7 @@ import pytest
 
 from raftproof.conformance.vectors.document import Vector, VectorsHeader
 from raftproof.history.formats.json_lines import JsonEvent, JsonHeader
+from raftproof.model import Network
 from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
 from tests.conftest import ROOT
 
@@ -27,6 +28,15 @@ SCHEMAS: dict[str, tuple[str, tuple[type, ...]]] = {
 }
 
 
+OLD_NETWORKS = {"any": Network.DUPLICATING, "at-most-once": Network.UNORDERED}
+"""The spellings in traces, schedules and adapters of earlier versions."""
+
+NETWORK_DESCRIPTION = (
+    'Messages may be lost, duplicated and reordered ("duplicating"), lost and reordered ("unordered"), or only lost '
+    '("fifo"). "any" and "at-most-once" are older spellings of the first two.'
+)
+
+
 def with_texts(schema: Any) -> Any:
     """Return a schema in which commands are texts, not base64."""
     match schema:
@@ -43,6 +53,8 @@ def line_schema(title: str, kinds: tuple[type, ...]) -> dict[str, Any]:
     for definition in definitions.values():
         if "description" in definition:  # a docstring; versions of msgspec differ in its indentation
             definition["description"] = cleandoc(definition["description"])
+    if "Network" in definitions:
+        definitions["Network"] |= {"description": NETWORK_DESCRIPTION, "enum": [*Network, *OLD_NETWORKS]}
     schema = "https://json-schema.org/draft/2020-12/schema"
     return {"$schema": schema, "title": title, "anyOf": list(references), "$defs": with_texts(definitions)}
 

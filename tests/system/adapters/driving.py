@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from raftproof.conformance.trace.validator import StepJudge
+from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.judgement import Rejection
 from raftproof.refinement.steps import Message, TracedEntry, TraceHeader, TraceState, TraceStep
 
@@ -38,7 +38,7 @@ class Driven:
         self.rejection: Rejection | None = None
         beginning = msgspec.json.decode(self._say(do="begin", servers=servers, seed=seed), type=Beginning)
         self.peer, self.header = beginning.peer, beginning.header
-        self._judge = StepJudge(beginning.header, strict=True)
+        self._judge = TraceValidator(beginning.header, strict=True)
         self._take(beginning.steps)
 
     def ask(self, do: str, server: str, **fields: Any) -> str | None:

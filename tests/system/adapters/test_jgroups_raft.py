@@ -8,14 +8,14 @@ from contextlib import closing
 
 import pytest
 
-from raftproof.conformance.lockstep.adapter import Adapter
+from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.api import LockstepPlan, drive
 from tests.system.adapters.java import UnjudgedCluster, adapter, unjudged, with_fault
 
 
 def broken_promise(command: list[str], seed: int) -> str | None:
     """Return the verdict without shortening its schedule, which takes long."""
-    with closing(Adapter(command, 60)) as peer:
+    with closing(AdapterProcess(command, 60)) as peer:
         run = drive(peer, LockstepPlan(seed=seed)).last
     assert run is not None
     return run.rejection.rule if run.rejection else None

@@ -35,7 +35,7 @@ STDERR_TIMEOUT_S = 10.0
 """Timeout for the end of stderr: a child process in another session may keep it open."""
 
 
-class Adapter:
+class AdapterProcess:
     """An adapter process, started with `command`. `timeout` is the timeout for one response.
 
     On Linux, time in which the adapter waits for a CPU does not count, so the result does not depend on other load.

@@ -10,12 +10,20 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from raftproof.conformance.lockstep.message_pool import SentMessage
-from raftproof.conformance.lockstep.protocol import AdapterError, EventKind, LockstepEvent, Peer, StoppedError, ask_peer
+from raftproof.conformance.lockstep.protocol import (
+    Adapter,
+    AdapterError,
+    EventKind,
+    LockstepEvent,
+    StoppedError,
+    ask_adapter,
+)
 from raftproof.conformance.lockstep.run import LockstepRun, deliver_all, recovers
 from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
 from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError
 from raftproof.judgement import Judgement, Rejection
-from raftproof.refinement.steps import AppendEntries, NetworkName, TraceStep
+from raftproof.model import Network
+from raftproof.refinement.steps import AppendEntries, TraceStep
 
 SERVERS, SEED = ["1", "2", "3"], 1
 
@@ -59,12 +67,12 @@ class ScriptedRun(LockstepRun):
 class Scripts:
     """The scripts of the questions. They raise InconclusiveError if they cannot reach the situation to ask about."""
 
-    peer: Peer
-    network: NetworkName | None
+    adapter: Adapter
+    network: Network | None
     allow: Collection[str]
 
     def begin(self) -> ScriptedRun:
-        return ScriptedRun(self.peer, SERVERS, SEED, self.network, allow=self.allow)
+        return ScriptedRun(self.adapter, SERVERS, SEED, self.network, allow=self.allow)
 
     def committed(self) -> ScriptedRun:
         run = self.begin()
@@ -86,14 +94,14 @@ class Scripts:
         self.empty()
 
     def empty(self) -> None:
-        response = ask_peer(self.peer, {"do": "begin", "servers": SERVERS, "seed": SEED})
+        response = ask_adapter(self.adapter, {"do": "begin", "servers": SERVERS, "seed": SEED})
         expect(response.steps, f"no server starts: {response.error or response.unsupported}")
         for step in response.steps or ():
             if step.event == "start":
                 expect(not (step.state.term or step.state.last), f"{step.server} starts with a term or entries")
 
     def specified(self) -> None:
-        for difference in self.working()[0].judge.differences.values():
+        for difference in self.working()[0].validator.differences.values():
             expect(difference.is_allowed, str(difference))
 
     def deterministic(self) -> None:
@@ -132,7 +140,7 @@ class Scripts:
 
     def duplicate(self) -> None:
         run, leader, _ = self.working()
-        expect(run.network == "any", f"the network is {run.network}", NotApplicableError)
+        expect(run.network is Network.DUPLICATING, f"the network is {run.network}", NotApplicableError)
         sent, _ = proposal(run, leader)
         expect(run.execute(sent.delivery(run.next_number)), "the first delivery has no step", InconclusiveError)
         expect(run.execute(sent.delivery(run.next_number)), f"no step for the second delivery of {sent.message}")
@@ -238,7 +246,7 @@ QUESTIONS = (
     Question(
         Scripts.duplicate,
         "Does a repeated message arrive?",
-        "keep messages after their delivery and report each receive, or name the network at-most-once",
+        "keep messages after their delivery and report each receive, or name the network unordered",
     ),
     Question(
         Scripts.durable,
@@ -267,17 +275,17 @@ class AdapterJudgement(Judgement):
         yield from (f"  {question} {result}" for question, result in self.details.items())
 
 
-def check_adapter(peer: Peer, network: NetworkName | None = None, allow: Collection[str] = ()) -> Judgement:
+def check_adapter(adapter: Adapter, network: Network | None = None, allow: Collection[str] = ()) -> Judgement:
     """Ask all questions. The answer is reject if one fails, else inconclusive if one that applies could not be asked.
 
     Raises AdapterError if the first response is invalid.
     """
-    started, scripts = time.monotonic(), Scripts(peer, network, allow)
+    started, scripts = time.monotonic(), Scripts(adapter, network, allow)
     try:
         scripts.begin()
     except InconclusiveError as error:  # each question would wait as long
         why = f"{error}; does the adapter flush its output after each line?"
-        return Judgement(peer.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
+        return Judgement(adapter.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
     results: dict[str, str] = {}
     rejection, why = None, ""
     for number, (script, text, advice) in enumerate(QUESTIONS, 1):
@@ -292,4 +300,4 @@ def check_adapter(peer: Peer, network: NetworkName | None = None, allow: Collect
         except NotApplicableError as error:
             results[text] = f"does not apply: {error}"
     passed, seconds = list(results.values()).count("yes"), time.monotonic() - started
-    return AdapterJudgement(peer.name, passed, "questions", "the protocol", (), rejection, why, results, seconds)
+    return AdapterJudgement(adapter.name, passed, "questions", "the protocol", (), rejection, why, results, seconds)

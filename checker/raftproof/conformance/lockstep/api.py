@@ -12,9 +12,9 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, Adapter
-from raftproof.conformance.lockstep.protocol import LockstepEvent, Peer
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.conformance.lockstep.protocol import Adapter, LockstepEvent
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import FIGURES, NEEDED_TO_RECOVER, LockstepRun, recovers
 from raftproof.conformance.lockstep.scheduler import EventChooser
 from raftproof.conformance.lockstep.schedules import (
@@ -26,12 +26,12 @@ from raftproof.conformance.lockstep.schedules import (
     write_schedule,
 )
 from raftproof.conformance.trace.conditions import CONDITIONS, allowed_conditions
-from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError
-from raftproof.conformance.trace.validator import StepJudge
+from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError, network_named
+from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.errors import UsageError
 from raftproof.judgement import Difference, Judgement, Rejection
-from raftproof.refinement.steps import NetworkName
+from raftproof.model import Network
 
 STEPS_OF_A_RUN = 400
 """Requests in a run if the number of runs is not given."""
@@ -56,10 +56,10 @@ ProgressCallback = Callable[[int, float], None]
 
 @dataclass(frozen=True)
 class LockstepPlan:
-    """The requests to a peer: `steps` in total, in `runs` runs that begin with empty disks.
+    """The requests to an adapter: `steps` in total, in `runs` runs that begin with empty disks.
 
-    `network` is the kind of network; None means the one that the peer names. The runs end after `max_seconds`. A
-    rejected schedule is shrunk with at most `shrink_requests` further requests. The peer may differ from the
+    `network` is the kind of network; None means the one that the adapter names. The runs end after `max_seconds`. A
+    rejected schedule is shortened with at most `shrink_requests` further requests. The adapter may differ from the
     conditions in `allow`; if `strict`, the first other difference is rejected. With `spares`, the members change: this
     number of servers can join.
     """
@@ -68,7 +68,7 @@ class LockstepPlan:
     steps: int = 2_000
     seed: int = 0
     runs: int | None = None
-    network: NetworkName | None = None
+    network: Network | None = None
     max_seconds: float | None = None
     shrink_requests: int = 100_000
     allow: tuple[str, ...] = ()
@@ -94,11 +94,11 @@ class LockstepPlan:
         started = time.monotonic()
         return lambda: self.max_seconds is not None and time.monotonic() - started > self.max_seconds
 
-    def begin(self, peer: Peer, seed: int) -> LockstepRun:
-        """Begin a run. Raises InconclusiveError if the peer does not respond."""
+    def begin(self, adapter: Adapter, seed: int) -> LockstepRun:
+        """Begin a run. Raises InconclusiveError if the adapter does not respond."""
         names = [str(number) for number in range(1, self.servers + self.spares + 1)]
         spares = names[self.servers :]
-        return LockstepRun(peer, names, seed, self.network, spares=spares, allow=self.allow, strict=self.strict)
+        return LockstepRun(adapter, names, seed, self.network, spares=spares, allow=self.allow, strict=self.strict)
 
 
 class DifferingRun(NamedTuple):
@@ -110,7 +110,7 @@ class DifferingRun(NamedTuple):
 
 @dataclass
 class LockstepOutcome:
-    """The result of all runs of a peer, or of the reference.
+    """The result of all runs of an adapter, or of the reference.
 
     `requests` counts all requests, `recovery_requests` those after the last fault of a run, `checked` the judged steps.
     `unrecovered` has the numbers of the runs that did not recover. `last` is the last run. `differences` are those from
@@ -138,10 +138,10 @@ class LockstepOutcome:
         """Add a run, of which the first requests had faults."""
         self.requests += run.requests
         self.recovery_requests += max(0, run.requests - faulty_requests)
-        self.checked += run.judge.checked
+        self.checked += run.validator.checked
         self.figures.update(run.figures)
         self.unsupported.update(run.unsupported)
-        for name, found in run.judge.differences.items():
+        for name, found in run.validator.differences.items():
             first = replace(found.first, where=f"{found.first.where} of run {self.runs}")
             known = self.differences.setdefault(name, replace(found, first=first, count=0))
             self.differences[name] = replace(known, count=known.count + found.count)
@@ -160,7 +160,7 @@ def judge_lockstep(
     seed: int = 0,
     *,
     runs: int | None = None,
-    network: NetworkName | None = None,
+    network: Network | str | None = None,
     max_seconds: float | None = None,
     timeout: float = RESPONSE_TIMEOUT_S,
     save: Path | None = None,
@@ -169,21 +169,22 @@ def judge_lockstep(
     strict: bool = False,
     spares: int = 0,
 ) -> Judgement:
-    """Send `steps` requests to a peer and judge each of its steps. The same seed gives the same requests.
+    """Send `steps` requests to an adapter and judge each of its steps. The same seed gives the same requests.
 
-    `command` starts the peer's adapter (docs/guides/lockstep.md); `timeout` is the timeout for one response.
+    `command` starts the adapter's adapter (docs/guides/lockstep.md); `timeout` is the timeout for one response.
     `save` is a file for the shortest schedule that breaks the same promise, or leads to the first difference. `allow`
     and `strict` are those of `judge_trace`. With `spares`, the members change, and this number of servers can join.
     `progress` is called with the number of requests and the seconds. Raises AdapterError for an adapter that breaks the
     protocol, UsageError for invalid arguments.
     """
+    network = network_named(network)
     allowed = tuple(allowed_conditions(allow))
     plan = LockstepPlan(servers, steps, seed, runs, network, max_seconds, allow=allowed, strict=strict, spares=spares)
-    with closing(Adapter(command, timeout)) as peer:
-        return judge_peer(peer, plan, save, progress)
+    with closing(AdapterProcess(command, timeout)) as adapter:
+        return judge_adapter(adapter, plan, save, progress)
 
 
-def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = None) -> LockstepOutcome:
+def drive(adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | None = None) -> LockstepOutcome:
     """Execute all runs, or those up to the first rejection."""
     outcome, started, is_over = LockstepOutcome(), time.monotonic(), plan.timer()
     runs = plan.number_of_runs
@@ -192,7 +193,7 @@ def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = No
             break
         seed, requests = seed_of_walk(plan.seed, number), plan.steps // runs + (number < plan.steps % runs)
         try:
-            outcome.last = run = plan.begin(peer, seed)
+            outcome.last = run = plan.begin(adapter, seed)
         except InconclusiveError as error:
             outcome.why = str(error)
             break
@@ -203,7 +204,7 @@ def drive(peer: Peer, plan: LockstepPlan, progress: ProgressCallback | None = No
             if recovered is False:
                 outcome.unrecovered.append(outcome.runs)
         except InconclusiveError as error:
-            is_answered = isinstance(error, UnknownStateError) and differs(run.judge.differences)
+            is_answered = isinstance(error, UnknownStateError) and differs(run.validator.differences)
             if not is_answered:
                 outcome.why = str(error)
         outcome.add(run, requests)
@@ -224,22 +225,22 @@ def execute(run: LockstepRun, seed: int, requests: int, is_over: Callable[[], bo
     return None if run.rejection or is_over() else recovers(run, is_over)
 
 
-def judge_peer(
-    peer: Peer, plan: LockstepPlan, save: Path | None = None, progress: ProgressCallback | None = None
+def judge_adapter(
+    adapter: Adapter, plan: LockstepPlan, save: Path | None = None, progress: ProgressCallback | None = None
 ) -> Judgement:
-    """Judge a running peer, in this process or in another: see `judge_lockstep`."""
+    """Judge a running adapter, in this process or in another: see `judge_lockstep`."""
     started, is_over = time.monotonic(), plan.timer()
-    outcome = drive(peer, plan, progress)
+    outcome = drive(adapter, plan, progress)
     run, why = outcome.last, outcome.why
     if run is None:
-        return Judgement(f"{peer.name} in lockstep", 0, "steps", StepJudge.against, why=why)
+        return Judgement(f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, why=why)
     recovery = f"and {outcome.recovery_requests:,} more to recover"
     details = {"requests": f"{outcome.random_requests:,} in {outcome.runs} runs, {recovery}"}
     details |= {f"left out, because it is not supported: {do}": reason for do, reason in outcome.unsupported.items()}
     place, rejection = f"request {run.requests:,} of run {outcome.runs}", None
     if run.rejection is None:
         time_of_reference = plan.max_seconds if why else None
-        reference = drive(ReferencePeer(), replace(plan, network=run.network, max_seconds=time_of_reference))
+        reference = drive(ReferenceAdapter(), replace(plan, network=run.network, max_seconds=time_of_reference))
         missing = missing_figure(outcome, reference)
         if missing and differs(outcome.differences):
             details["not covered"] = missing
@@ -248,23 +249,23 @@ def judge_peer(
         for figure in filter(reference.figures.get, FIGURES):
             details[figure] = f"{outcome.figures[figure]:,} (the reference: {reference.figures[figure]:,})"
     if run.rejection is None and outcome.schedules and not outcome.why:
-        search = HarmSearch(peer, plan, outcome)
+        search = HarmSearch(adapter, plan, outcome)
         run = search.broken_run(is_over) or run
         place = f"request {search.requests:,} of a search that began with the differences"
         details["search for a broken promise"] = f"{search.requests:,} further requests"
         if run.rejection is None and not differs(outcome.differences):
             why = why or search.why
         if run.rejection is None and (shortest := search.first_difference()):
-            details |= saved_schedule(shortest, peer, save, "lead to the first difference")
+            details |= saved_schedule(shortest, adapter, save, "lead to the first difference")
     if run.rejection is not None:
-        rejection, schedule = shrink_rejection(run, place, plan, peer, save)
+        rejection, schedule = shrink_rejection(run, place, plan, adapter, save)
         details |= schedule
     return Judgement(
-        f"{run.peer_name} in lockstep, seed {plan.seed}",
+        f"{run.implementation} in lockstep, seed {plan.seed}",
         outcome.checked,
         "steps",
-        StepJudge.against,
-        run.judge.assumptions,
+        TraceValidator.against,
+        run.validator.assumptions,
         rejection,
         why,
         details,
@@ -280,8 +281,8 @@ class HarmSearch:
     the differences. `why` is the reason if the search is incomplete.
     """
 
-    def __init__(self, peer: Peer, plan: LockstepPlan, outcome: LockstepOutcome) -> None:
-        self._peer = peer
+    def __init__(self, adapter: Adapter, plan: LockstepPlan, outcome: LockstepOutcome) -> None:
+        self._adapter = adapter
         self._plan = plan
         self._differences = outcome.differences
         self.requests = 0
@@ -289,13 +290,15 @@ class HarmSearch:
         found = {name: self._shrink(name, run) for name, run in outcome.schedules.items()}
         self._shortest = {name: run for name, run in found.items() if run is not None}
         if len(self._shortest) < len(found):
-            self.why = "the search for a broken promise cannot repeat a difference: the peer is not deterministic"
+            self.why = "the search for a broken promise cannot repeat a difference: the adapter is not deterministic"
 
     def _shrink(self, name: str, run: DifferingRun) -> LockstepRun | None:
         """Return the shortest run that ends with a difference from a condition."""
         plan = replace(self._plan, strict=True, allow=tuple(CONDITIONS.keys() - {name}))
         rule = self._differences[name].first.rule
-        return ScheduleShrinker(lambda: plan.begin(self._peer, run.seed), rule, plan.shrink_requests).shrink(run.events)
+        return ScheduleShrinker(lambda: plan.begin(self._adapter, run.seed), rule, plan.shrink_requests).shrink(
+            run.events
+        )
 
     def first_difference(self) -> LockstepRun | None:
         """Return the shortest run up to the first difference that is not allowed; an unsafe one if there is one."""
@@ -307,7 +310,7 @@ class HarmSearch:
         """Continue the shortest runs at random; return the first one that is rejected."""
         for number, start in zip(range(self._plan.steps // CONTINUATION), cycle(self._shortest.values())):
             with suppress(InconclusiveError):  # neither confirms nor refutes a violation
-                run = replay(partial(self._plan.begin, self._peer, start.seed), start.events)
+                run = replay(partial(self._plan.begin, self._adapter, start.seed), start.events)
                 self._continue(run, seed_of_walk(self._plan.seed, number), is_over)
                 if run.rejection is not None:
                     return run
@@ -322,7 +325,7 @@ class HarmSearch:
             execute(run, seed, before + CONTINUATION, is_over)
         finally:
             self.requests += run.requests - before
-            for name, found in run.judge.differences.items():
+            for name, found in run.validator.differences.items():
                 first = replace(found.first, where=f"{found.first.where} of a run of the search")
                 self._differences.setdefault(name, replace(found, first=first))
 
@@ -346,28 +349,28 @@ def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
 
 
 def shrink_rejection(
-    found: LockstepRun, place: str, plan: LockstepPlan, peer: Peer, save: Path | None
+    found: LockstepRun, place: str, plan: LockstepPlan, adapter: Adapter, save: Path | None
 ) -> tuple[Rejection, dict[str, Any]]:
     """Shrink the rejected schedule. Return the rejection at its end, and the details for the report."""
     assert found.rejection is not None
-    shrinker = ScheduleShrinker(lambda: plan.begin(peer, found.seed), found.rejection.rule, plan.shrink_requests)
+    shrinker = ScheduleShrinker(lambda: plan.begin(adapter, found.seed), found.rejection.rule, plan.shrink_requests)
     run = shrinker.shrink(found.events)
     details = {"found": f"{place}; shrunk in {shrinker.runs:,} runs"}
     if run is None:
-        details["repeated"] = "no, the same requests did not break the rule again: the peer is not deterministic"
+        details["repeated"] = "no, the same requests did not break the rule again: the adapter is not deterministic"
         run = found
     length = "none of them can be left out" if not shrinker.ended else "perhaps not all are necessary"
-    details.update(saved_schedule(run, peer, save, f"break the rule; {length}"))
+    details.update(saved_schedule(run, adapter, save, f"break the rule; {length}"))
     assert run.rejection is not None
     return replace(run.rejection, where=f"{place}; request {len(run.events):,} of the shortest schedule"), details
 
 
-def saved_schedule(run: LockstepRun, peer: Peer, save: Path | None, effect: str) -> dict[str, str]:
+def saved_schedule(run: LockstepRun, adapter: Adapter, save: Path | None, effect: str) -> dict[str, str]:
     """Save a schedule if there is a file for it; return it in words."""
     details = schedule_in_words(run, effect)
     if save:
         write_schedule(schedule_of(run), save)
-        command = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", peer.name])
+        command = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", adapter.name])
         details["saved"] = f"{save}; to run it again: {command}"
     return details
 
@@ -389,23 +392,24 @@ def replay_lockstep(
     allow: Collection[str] = (),
     strict: bool = False,
 ) -> Judgement:
-    """Repeat a saved schedule, on the same peer or on another."""
+    """Repeat a saved schedule, on the same adapter or on another."""
     allow = allowed_conditions(allow)
-    with closing(Adapter(command, timeout)) as peer:
-        return replay_peer(peer, read_schedule(file), str(file), allow, strict)
+    with closing(AdapterProcess(command, timeout)) as adapter:
+        return replay_adapter(adapter, read_schedule(file), str(file), allow, strict)
 
 
-def replay_peer(
-    peer: Peer, schedule: SavedSchedule, name: str, allow: Collection[str] = (), strict: bool = False
+def replay_adapter(
+    adapter: Adapter, schedule: SavedSchedule, name: str, allow: Collection[str] = (), strict: bool = False
 ) -> Judgement:
     """Repeat the events of a schedule, without those that are not possible.
 
-    The answer is inconclusive if the peer does not respond, or if no rule is broken but some events were not possible.
+    The answer is inconclusive if the adapter does not respond, or if no rule is broken but some events were not
+    possible.
     """
     started = time.monotonic()
     begin = partial(
         LockstepRun,
-        peer,
+        adapter,
         schedule.servers,
         schedule.seed,
         schedule.network,
@@ -416,20 +420,20 @@ def replay_peer(
     try:
         run = replay(begin, schedule.events)
     except InconclusiveError as error:
-        return Judgement(f"{peer.name}, {name} repeated", 0, "steps", StepJudge.against, why=str(error))
+        return Judgement(f"{adapter.name}, {name} repeated", 0, "steps", TraceValidator.against, why=str(error))
     impossible, why = len(schedule.events) - len(run.events), ""
-    if impossible and run.rejection is None and not differs(run.judge.differences):
+    if impossible and run.rejection is None and not differs(run.validator.differences):
         why = f"{impossible} of its {len(schedule.events)} requests were not possible or had no effect"
-    is_found = run.rejection or run.judge.differences
+    is_found = run.rejection or run.validator.differences
     return Judgement(
-        f"{run.peer_name}, {name} repeated",
-        run.judge.checked,
+        f"{run.implementation}, {name} repeated",
+        run.validator.checked,
         "steps",
-        StepJudge.against,
-        run.judge.assumptions,
+        TraceValidator.against,
+        run.validator.assumptions,
         run.rejection,
         why,
         schedule_in_words(run, "lead to this") if is_found else {},
         time.monotonic() - started,
-        tuple(run.judge.differences.values()),
+        tuple(run.validator.differences.values()),
     )

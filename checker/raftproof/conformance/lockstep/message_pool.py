@@ -4,7 +4,8 @@ from collections import Counter
 from typing import NamedTuple
 
 from raftproof.conformance.lockstep.protocol import LockstepEvent
-from raftproof.refinement.steps import Message, NetworkName
+from raftproof.model import Network
+from raftproof.refinement.steps import Message
 
 Origin = tuple[int, str, int]
 """The event during which a message was sent, the receiver, and the position among the messages to it."""
@@ -33,7 +34,7 @@ class MessagePool:
     or lost) move to `old`, as do delivered ones if the network may duplicate them.
     """
 
-    def __init__(self, network: NetworkName) -> None:
+    def __init__(self, network: Network) -> None:
         self.network = network
         self.waiting: list[SentMessage] = []
         self.old: list[SentMessage] = []
@@ -55,25 +56,25 @@ class MessagePool:
         return sent if sent is not None and self.may_arrive(sent) else None
 
     def may_arrive(self, sent: SentMessage) -> bool:
-        if self.network == "any":
+        if self.network is Network.DUPLICATING:
             return True
-        if self.network == "fifo":
+        if self.network is Network.FIFO:
             return sent.place >= self._next.get(sent.link, 0)
         return sent.origin not in self._delivered
 
     def delivered(self, sent: SentMessage) -> None:
         self._delivered.add(sent.origin)
         self._next[sent.link] = sent.place + 1
-        if self.network == "fifo":
+        if self.network is Network.FIFO:
             self.waiting[:] = [other for other in self.waiting if self.may_arrive(other)]
         else:
             self.set_aside(sent)
-            if self.network == "at-most-once":
+            if self.network is Network.UNORDERED:
                 self.old.remove(sent)
 
     def set_aside(self, sent: SentMessage) -> None:
         """Remove a message from `waiting`. It may still be delivered later, unless the network is fifo."""
         if sent in self.waiting:
             self.waiting.remove(sent)
-            if self.network != "fifo":
+            if self.network is not Network.FIFO:
                 self.old.append(sent)

@@ -52,13 +52,14 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
 class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """A response: `steps`, or `error` (the implementation failed), or `unsupported`.
 
-    The response to "begin" also has the name of the peer, the header of its traces, and its optional abilities.
+    The response to "begin" also has the name of the implementation, the header of its traces, and its optional
+    abilities.
     """
 
     steps: tuple[TraceStep, ...] | None = None
     error: str | None = None
     unsupported: str | None = None
-    peer: str | None = None
+    implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
     can: tuple[Literal["crash_after"], ...] = ()
 
@@ -68,10 +69,10 @@ class AdapterError(RaftproofError):
 
 
 class StoppedError(Exception):
-    """Raised when a peer ends, or closes its output, during a run. The text says which."""
+    """Raised when an adapter ends, or closes its output, during a run. The text says which."""
 
 
-class Peer(Protocol):
+class Adapter(Protocol):
     """An adapter, in this process or another. `name` is the command that started it."""
 
     name: str
@@ -79,20 +80,20 @@ class Peer(Protocol):
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values.
 
-        Raises StoppedError, AdapterError, and InconclusiveError after a timeout: the peer may be slow or blocked.
+        Raises StoppedError, AdapterError, and InconclusiveError after a timeout: the adapter may be slow or blocked.
         """
 
 
-def ask_peer(peer: Peer, request: Mapping[str, Any]) -> AdapterResponse:
+def ask_adapter(adapter: Adapter, request: Mapping[str, Any]) -> AdapterResponse:
     """Send a request; return the response. Raises StoppedError, and AdapterError for an invalid response."""
-    said = peer.ask(request)
+    said = adapter.ask(request)
     try:
         response = msgspec.convert(said, AdapterResponse)
         fault = next(faults(response, request), None)
     except (msgspec.ValidationError, RecursionError) as error:
         fault = str(error)
     if fault:
-        raise AdapterError(f"{peer.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
+        raise AdapterError(f"{adapter.name}: invalid response {shown(said)} to {shown(request)}: {fault}")
     return response
 
 
@@ -101,7 +102,7 @@ def faults(response: AdapterResponse, request: Mapping[str, Any]) -> Iterator[st
     if [response.steps, response.error, response.unsupported].count(None) != 2:
         yield 'expected exactly one of "steps", "error" and "unsupported"'
     begins, header = request["do"] == "begin" and response.steps is not None, response.header
-    if begins != (header is not None) or begins != (response.peer is not None):
+    if begins != (header is not None) or begins != (response.implementation is not None):
         yield 'expected "peer" and "header" in the response to "begin", and only there'
     elif header is not None and header.format != FORMAT:
         yield f"the header's format is {header.format!r}, expected {FORMAT!r}"

@@ -20,7 +20,7 @@ BATCH = 2
 """Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
 
 
-class ReferencePeer:
+class ReferenceAdapter:
     """A cluster of the reference implementation that executes requests."""
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
@@ -43,7 +43,7 @@ class ReferencePeer:
         self._servers = [self._raft.start(server) for server in range(len(names))]
         return {
             "peer": self.name,
-            "header": trace.header(members, "any", self.name),
+            "header": trace.header(members, source=self.name),
             "can": ["crash_after"],
             "steps": [trace.start_record(names, server) for server in self._servers],
         }
@@ -108,9 +108,9 @@ def main() -> None:
         name = variant_name(**vars(parser.parse_args()))
     except RaftproofError as error:
         parser.error(str(error))
-    peer = ReferencePeer(variant_named(name), f"raftimpl{variant_text(name)}")
+    adapter = ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}")
     for line in sys.stdin:
-        print(json.dumps(peer.ask(json.loads(line))), flush=True)
+        print(json.dumps(adapter.ask(json.loads(line))), flush=True)
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""One run of a peer: it begins with empty disks, and every step is judged."""
+"""One run of an adapter: it begins with empty disks, and every step is judged."""
 
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -8,16 +8,17 @@ from msgspec.structs import replace
 from raftproof.conformance.lockstep.message_pool import MessagePool, SentMessage
 from raftproof.conformance.lockstep.protocol import (
     BEGIN,
+    Adapter,
     AdapterError,
     EventKind,
     LockstepEvent,
-    Peer,
     StoppedError,
-    ask_peer,
+    ask_adapter,
 )
-from raftproof.conformance.trace.validator import MalformedStepError, StepJudge, without_id
+from raftproof.conformance.trace.validator import MalformedStepError, TraceValidator, without_id
 from raftproof.judgement import Rejection
-from raftproof.refinement.steps import NetworkName, TraceHeader, TraceState, TraceStep
+from raftproof.model import Network
+from raftproof.refinement.steps import TraceHeader, TraceState, TraceStep
 
 FIGURES = (
     "elections begun",
@@ -50,7 +51,7 @@ ALLOWED: Mapping[str, tuple[str, ...]] = {
 
 
 class LockstepRun:
-    """A run of a peer. Of the `servers`, the `spares` can join later.
+    """A run of an adapter. Of the `servers`, the `spares` can join later.
 
     `requests` counts the events, also the impossible ones. `rejection` is the first rejection, `trace` has all steps,
     `events` the events that were possible, `descriptions` their texts by number. `states` has the reported states of
@@ -60,16 +61,16 @@ class LockstepRun:
 
     def __init__(
         self,
-        peer: Peer,
+        adapter: Adapter,
         servers: Sequence[str],
         seed: int,
-        network: NetworkName | None = None,
+        network: Network | None = None,
         *,
         spares: Sequence[str] = (),
         allow: Collection[str] = (),
         strict: bool = False,
     ) -> None:
-        self._peer, self.seed = peer, seed
+        self._adapter, self.seed = adapter, seed
         self.servers, self.spares = tuple(servers), tuple(spares)
         self.states: dict[str, TraceState] = {}
         self.down: set[str] = set()
@@ -87,20 +88,20 @@ class LockstepRun:
         if spares:
             begin["spares"] = list(spares)
         try:
-            response = ask_peer(peer, begin)
+            response = ask_adapter(adapter, begin)
         except StoppedError as error:
             raise AdapterError(str(error)) from error
         if response.header is None or response.steps is None:
-            raise AdapterError(f"{peer.name} cannot begin a run: {response.error or response.unsupported}")
+            raise AdapterError(f"{adapter.name} cannot begin a run: {response.error or response.unsupported}")
         self.header: TraceHeader = response.header
-        self.peer_name = response.peer or ""
-        self.network: NetworkName = network or self.header.network
+        self.implementation = response.implementation or ""
+        self.network: Network = Network(network or self.header.network)
         self.can_crash_within = "crash_after" in response.can
-        self.judge = StepJudge(self.header, self.network, allow=allow, strict=strict)
+        self.validator = TraceValidator(self.header, self.network, allow=allow, strict=strict)
         self.messages = MessagePool(self.network)
         self._judge_steps(LockstepEvent(BEGIN, "restart", ""), response.steps)
         if self.rejection is None and sorted(self.states) != sorted(self.servers):
-            raise AdapterError(f"{peer.name}: invalid response to begin: expected one start of each server")
+            raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
 
     @property
     def next_number(self) -> int:
@@ -135,7 +136,7 @@ class LockstepRun:
         self.descriptions[event.number] = in_words(event, sent)
         if event.crash_after is None or self.can_crash_within:
             self._ask(event, sent)
-        else:  # the schedule is from another peer: crash after the whole step
+        else:  # the schedule is from another adapter: crash after the whole step
             self._ask(replace(event, crash_after=None), sent)
             if self.rejection is None:
                 self._ask(LockstepEvent(event.number, "crash", event.server), None)
@@ -149,12 +150,12 @@ class LockstepRun:
 
     def _ask(self, event: LockstepEvent, sent: SentMessage | None) -> None:
         try:
-            response = ask_peer(self._peer, event.request(sent.message.id if sent else None))
+            response = ask_adapter(self._adapter, event.request(sent.message.id if sent else None))
             failure = response.error
         except StoppedError as error:
             failure = str(error)
         if failure is not None:
-            where, before = f"step {self.judge.checked + 1:,}", self.states[event.server].described()
+            where, before = f"step {self.validator.checked + 1:,}", self.states[event.server].described()
             self.rejection = Rejection(where, self.descriptions[event.number], "No Panic", failure, before)
         elif response.unsupported is not None:
             self.unsupported[event.do] = response.unsupported
@@ -181,7 +182,7 @@ class LockstepRun:
                 self._ids.add(message.id)
             for step in steps:
                 self.trace.append(step)
-                self.rejection = self.judge.step(step)
+                self.rejection = self.validator.step(step)
                 if self.rejection is not None:
                     return
                 self._count(step)
@@ -189,7 +190,7 @@ class LockstepRun:
                 if step.log is not None:
                     self.logs[step.server][step.log.keep :] = [entry.term for entry in step.log.entries]
         except MalformedStepError as error:
-            raise AdapterError(f"{self._peer.name}: invalid response to {request_name(event)}: {error}") from error
+            raise AdapterError(f"{self._adapter.name}: invalid response to {request_name(event)}: {error}") from error
         self.messages.send(event.number, messages)
 
     def _count(self, step: TraceStep) -> None:
@@ -272,7 +273,7 @@ NEEDED_TO_RECOVER = ("timeout", "heartbeat", "propose", "restart")
 def recovers(run: LockstepRun, is_over: Callable[[], bool] = lambda: False) -> bool | None:
     """Return whether the members elect a leader and all commit a new entry after the last fault.
 
-    A peer that does not recover is not rejected: this is liveness, which a finite run cannot refute. But a follower
+    An adapter that does not recover is not rejected: this is liveness, which a finite run cannot refute. But a follower
     that never catches up, or a cluster without a leader, is reported. None if unknown: a request was not supported,
     a step was rejected, or the time is over.
     """
@@ -285,7 +286,7 @@ def recovers(run: LockstepRun, is_over: Callable[[], bool] = lambda: False) -> b
         deliver_all(run)
         if run.rejection is not None or is_over() or any(do in run.unsupported for do in NEEDED_TO_RECOVER):
             return None
-        if goal and all(run.states[server].commit >= goal for server in run.judge.members(leader)):
+        if goal and all(run.states[server].commit >= goal for server in run.validator.members(leader)):
             return True
         if run.requests >= max_requests:
             break

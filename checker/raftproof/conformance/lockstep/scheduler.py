@@ -5,7 +5,7 @@ old one returns with a longer log of an older term. If all faults occurred at al
 each phase enables some faults and disables others (Groce et al., "Swarm Testing", ISSTA 2012): one isolates a server,
 another delays messages, crashes new leaders, or has no faults at all.
 
-The choices depend only on the seed and the responses of the peer.
+The choices depend only on the seed and the responses of the adapter.
 """
 
 from collections.abc import Mapping
@@ -18,6 +18,7 @@ from raftproof.conformance.lockstep.message_pool import SentMessage
 from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent, Membership
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.engine.simulation.scheduler import Rng
+from raftproof.model import Network
 from raftspec.quorum import majority
 
 SHORTEST_PHASE, LONGEST_PHASE = 10, 80
@@ -177,7 +178,7 @@ class EventChooser:
                 return None
             drawn = [rng.below(len(messages.waiting)) for _ in range(self._phase.draws)]
             sent = messages.waiting[max(drawn) if self._phase.newest else min(drawn)]
-            if messages.network == "fifo":
+            if messages.network is Network.FIFO:
                 sent = next(other for other in messages.waiting if other.link == sent.link)
             if rng.chance(self._phase.loss):
                 messages.set_aside(sent)

@@ -12,7 +12,8 @@ from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.engine.shrinking import shrink
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file
-from raftproof.refinement.steps import NetworkName, TraceHeader, TraceStep
+from raftproof.model import Network
+from raftproof.refinement.steps import TraceHeader, TraceStep
 
 FORMAT = "raftproof/lockstep/1"
 
@@ -43,7 +44,7 @@ def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
 
 
 class ScheduleShrinker:
-    """Shrinks a schedule that breaks a rule, by further runs of the same peer.
+    """Shrinks a schedule that breaks a rule, by further runs of the same adapter.
 
     `runs` and `requests` count them.
     """
@@ -60,7 +61,7 @@ class ScheduleShrinker:
     def shrink(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
         """Return a run from which no event can be removed, or the shortest within the limits.
 
-        None if the events do not break the rule again: the peer is not deterministic.
+        None if the events do not break the rule again: the adapter is not deterministic.
         """
         run = self._repeat(events)
         if run is not None:
@@ -80,16 +81,16 @@ class ScheduleShrinker:
 
 
 class SavedSchedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A schedule, the rule that a peer broke in it, and the trace."""
+    """A schedule, the rule that an adapter broke in it, and the trace."""
 
     format: str
     servers: tuple[str, ...]
-    network: NetworkName
+    network: Network
     seed: int
     events: tuple[LockstepEvent, ...]
     rule: str
     reason: str
-    peer: str
+    implementation: str = msgspec.field(name="peer")
     header: TraceHeader
     trace: tuple[TraceStep, ...]
     spares: tuple[str, ...] = ()
@@ -106,7 +107,7 @@ def schedule_of(run: LockstepRun) -> SavedSchedule:
         events=tuple(run.events),
         rule=found.rule,
         reason=found.reason,
-        peer=run.peer_name,
+        implementation=run.implementation,
         header=run.header,
         trace=tuple(run.trace),
         spares=run.spares,

@@ -5,13 +5,13 @@ from collections.abc import Callable, Collection
 from pathlib import Path
 from typing import Literal, get_args
 
-from raftproof.conformance.trace.etcd.validator import EtcdJudge
-from raftproof.conformance.trace.network import InconclusiveError
-from raftproof.conformance.trace.validator import StepJudge, read_header
+from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
+from raftproof.conformance.trace.network import InconclusiveError, network_named
+from raftproof.conformance.trace.validator import TraceValidator, read_header
 from raftproof.errors import FormatError, UsageError
 from raftproof.judgement import Judgement
 from raftproof.lines import open_lines
-from raftproof.refinement.steps import NetworkName
+from raftproof.model import Network
 
 FormatName = Literal["raftproof", "etcd"]
 
@@ -24,12 +24,12 @@ FORMATS: tuple[FormatName, ...] = get_args(FormatName)
 def judge_trace(
     file: str | Path,
     format: FormatName = "raftproof",
-    network: NetworkName | None = None,
+    network: Network | str | None = None,
     progress: Callable[[int, float], None] | None = None,
     *,
     allow: Collection[str] = (),
     strict: bool = False,
-    observe: Callable[[StepJudge | EtcdJudge, str], None] | None = None,
+    observe: Callable[[TraceValidator | EtcdTraceValidator, str], None] | None = None,
 ) -> Judgement:
     """Judge the recorded trace of a cluster; `file` may be "-" for stdin.
 
@@ -43,14 +43,15 @@ def judge_trace(
     """
     if format == "etcd" and allow:
         raise UsageError("the format etcd does not support --allow")
+    network = network_named(network)
     started = time.monotonic()
     rejection, why = None, ""
     with open_lines(str(file)) as lines:
-        judge: StepJudge | EtcdJudge
+        judge: TraceValidator | EtcdTraceValidator
         if format == "etcd":
-            judge = EtcdJudge(network or "any")
+            judge = EtcdTraceValidator(network or Network.DUPLICATING)
         else:
-            judge = StepJudge(read_header(lines), network, allow=allow, strict=strict)
+            judge = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
         try:
             for text in lines:
                 rejection = judge.line(lines, text)

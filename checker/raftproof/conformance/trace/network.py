@@ -4,8 +4,9 @@ from collections import OrderedDict, defaultdict, deque
 from collections.abc import Hashable
 from typing import Any
 
+from raftproof.errors import UsageError
+from raftproof.model import Network
 from raftproof.refinement.actions import Refused
-from raftproof.refinement.steps import NetworkName
 
 MAX_REMEMBERED = 200_000
 """Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""
@@ -21,7 +22,7 @@ class UnknownStateError(InconclusiveError):
     """Raised when a server has differed from the specification, and its state is not known any more."""
 
 
-class Unreliable:
+class DuplicatingNetwork:
     """Messages may be lost, duplicated and reordered. They are compared by value and stored with a `content`."""
 
     meaning = "messages may be lost, repeated and reordered"
@@ -56,7 +57,7 @@ class Unreliable:
         return Refused("Network", "the sender has sent no such message, or it has already arrived")
 
 
-class AtMostOnce(Unreliable):
+class UnorderedNetwork(DuplicatingNetwork):
     """Messages may be lost and reordered; each arrives at most once."""
 
     meaning = "messages may be lost and reordered; each arrives at most once"
@@ -83,7 +84,7 @@ class AtMostOnce(Unreliable):
         """Return None: equal messages are separate ones."""
 
 
-class Fifo(AtMostOnce):
+class FifoNetwork(UnorderedNetwork):
     """Messages may be lost; those on one link arrive in order, each at most once."""
 
     meaning = "messages may be lost; those from one sender to one receiver arrive in order, each at most once"
@@ -114,4 +115,16 @@ class Fifo(AtMostOnce):
         return queue.popleft()[1]
 
 
-NETWORKS: dict[NetworkName, type[Unreliable]] = {"any": Unreliable, "at-most-once": AtMostOnce, "fifo": Fifo}
+NETWORKS: dict[Network, type[DuplicatingNetwork]] = {
+    Network.DUPLICATING: DuplicatingNetwork,
+    Network.UNORDERED: UnorderedNetwork,
+    Network.FIFO: FifoNetwork,
+}
+
+
+def network_named(name: Network | str | None) -> Network | None:
+    """Return the network that a caller names, None for None. Raises UsageError for an unknown name."""
+    try:
+        return None if name is None else Network(name)
+    except ValueError:
+        raise UsageError(f"invalid network {name!r}: expected one of {', '.join(Network)}") from None

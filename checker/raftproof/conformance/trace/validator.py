@@ -13,12 +13,13 @@ import msgspec
 from msgspec.structs import replace
 
 from raftproof.conformance.trace.conditions import allowed_conditions, condition_of
-from raftproof.conformance.trace.network import NETWORKS, InconclusiveError, Unreliable
+from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork, InconclusiveError
 from raftproof.conformance.trace.observed import ObservedStep
 from raftproof.conformance.trace.properties import SafetyProperties, check_installed
 from raftproof.errors import FormatError, RaftproofError
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
+from raftproof.model import Network
 from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
 from raftproof.refinement.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
@@ -34,7 +35,7 @@ class MalformedStepError(RaftproofError):
     """Raised for a step that contradicts itself: an error of the recording, not of the implementation."""
 
 
-class StepJudge:
+class TraceValidator:
     """Judges the steps of a cluster one by one. `checked` counts them.
 
     A false condition does not end the judgement: the rest of the step is judged, and the next steps begin at the
@@ -48,7 +49,7 @@ class StepJudge:
     def __init__(
         self,
         header: msg.TraceHeader,
-        network: msg.NetworkName | None = None,
+        network: Network | None = None,
         *,
         allow: Collection[str] = (),
         strict: bool = False,
@@ -57,7 +58,7 @@ class StepJudge:
         self.checked = 0
         self._network = NETWORKS[network or header.network]()
         # It tells a message that arrives too often or too late from one that was never sent.
-        self._all_sent = None if (network or header.network) == "any" else Unreliable()
+        self._all_sent = None if (network or header.network) is Network.DUPLICATING else DuplicatingNetwork()
         self.assumptions = (self._network.meaning, "the changes of a step are durable before its messages are sent")
         when_appended = header.configuration_from == "appended"
         self._actions = Actions(lambda change, _, members: change == members, when_appended)

@@ -9,9 +9,9 @@ from typing import NamedTuple
 from raftproof.conformance.lockstep.schedules import SavedSchedule
 from raftproof.conformance.trace.api import FormatName, judge_trace
 from raftproof.conformance.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
-from raftproof.conformance.trace.etcd.validator import EtcdJudge
+from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
 from raftproof.conformance.trace.network import InconclusiveError
-from raftproof.conformance.trace.validator import STEP, StepJudge, without_id
+from raftproof.conformance.trace.validator import STEP, TraceValidator, without_id
 from raftproof.errors import UsageError
 from raftproof.judgement import Rejection
 from raftproof.refinement import steps as trace
@@ -49,7 +49,7 @@ class TraceWindow:
         self._arrows: dict[Hashable, int] = {}  # the last one of each message
         self._in_flight: dict[Hashable, deque[int]] = defaultdict(deque)
 
-    def add(self, judge: StepJudge | EtcdJudge, step: trace.TraceStep | EtcdEvent) -> None:
+    def add(self, judge: TraceValidator | EtcdTraceValidator, step: trace.TraceStep | EtcdEvent) -> None:
         if self._count == self._end:
             return
         server = step.nid if isinstance(step, EtcdEvent) else step.server
@@ -139,7 +139,7 @@ def trace_page(path: Path, format: FormatName, end: int | None = None) -> Page:
     """Judge a trace; return its steps up to the rejected one, or up to `end`. Raises UsageError."""
     window = TraceWindow(end)
 
-    def observe(judge: StepJudge | EtcdJudge, line: str) -> None:
+    def observe(judge: TraceValidator | EtcdTraceValidator, line: str) -> None:
         window.add(judge, DECODER.decode(line).event if format == "etcd" else STEP.decode(line))
 
     judgement = judge_trace(path, format, observe=observe)
@@ -159,14 +159,17 @@ def trace_page(path: Path, format: FormatName, end: int | None = None) -> Page:
 
 def schedule_page(saved: SavedSchedule) -> Page:
     """Return the steps that a peer took in a schedule. Raises UsageError if they contradict themselves."""
-    judge, window = StepJudge(saved.header, saved.network), TraceWindow()
+    judge, window = TraceValidator(saved.header, saved.network), TraceWindow()
     with suppress(InconclusiveError):
         for step in saved.trace:
             rejection = judge.step(step)
             window.add(judge, step)
             if rejection:
                 break
-    page = window.page("The peer stops after these steps", f"{saved.peer}, seed {saved.seed}, network {saved.network}")
+    page = window.page(
+        "The implementation stops after these steps",
+        f"{saved.implementation}, seed {saved.seed}, network {saved.network}",
+    )
     if saved.rule in ("No Panic", "No Stop"):
         page.paragraphs.append(saved.reason)
     else:

@@ -10,13 +10,13 @@ from raftimpl import trace
 from raftimpl.core.types import DurableState
 from raftproof.cli.main import main
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.trace.network import InconclusiveError
-from tests.checker.conformance.lockstep.peers import Ask, Changed, lying
+from tests.checker.conformance.lockstep.adapters import Ask, Changed, lying
 from tests.checker.conformance.lockstep.test_cli import PEER, lockstep
 
 
-class Mistaken(ReferencePeer):
+class Mistaken(ReferenceAdapter):
     """The correct implementation behind an adapter with one mistake."""
 
     def __init__(self, mistake: str) -> None:
@@ -126,9 +126,9 @@ def test_a_question_that_was_not_asked_is_no_pass(is_silent: bool) -> None:
 
 
 def test_options() -> None:
-    judgement = check_adapter(Mistaken("deletes messages"), "at-most-once")
+    judgement = check_adapter(Mistaken("deletes messages"), "unordered")
     assert (judgement.verdict, judgement.checked) == ("accept", len(QUESTIONS) - 1)
-    assert "does not apply: the network is at-most-once" in str(judgement)
+    assert "does not apply: the network is unordered" in str(judgement)
     assert check_adapter(Mistaken("reports next as match"), allow=["count-acknowledgements-nobody-sent"]).is_accepted
 
 
@@ -137,5 +137,5 @@ def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
     assert json.loads(capsys.readouterr().out)["details"] == {question.text: "yes" for question in QUESTIONS}
     assert lockstep("--check-adapter", "--replay", "found.json") == 2
     assert "cannot be combined" in capsys.readouterr().err
-    for peer, code in ((f"{PEER} --mutant forget-log", 1), ("echo hello", 2)):
-        assert main(["judge", "lockstep", "--check-adapter", "--adapter", peer]) == code
+    for adapter, code in ((f"{PEER} --mutant forget-log", 1), ("echo hello", 2)):
+        assert main(["judge", "lockstep", "--check-adapter", "--adapter", adapter]) == code

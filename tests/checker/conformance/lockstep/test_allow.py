@@ -8,41 +8,43 @@ import pytest
 
 from raftproof.cli.judge import judge_seeds
 from raftproof.conformance import judge_lockstep
-from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_peer
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_adapter
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.errors import UsageError
 from raftproof.judgement import Difference, Judgement, Rejection
 from raftproof.raft import MUTANTS
-from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
+from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
 
 
-def mutant(name: str) -> ReferencePeer:
-    return ReferencePeer(MUTANTS[name].variant, name)
+def mutant(name: str) -> ReferenceAdapter:
+    return ReferenceAdapter(MUTANTS[name].variant, name)
 
 
 def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
-    peer = [*COMMAND, "--mutant", "commit-old-terms"]
-    judgement = judge_lockstep(peer, steps=400, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
+    adapter = [*COMMAND, "--mutant", "commit-old-terms"]
+    judgement = judge_lockstep(adapter, steps=400, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
     assert judgement.verdict == "differs"
     assert "seed 1: unsafe: commit-of-old-terms; no property violated" in str(judgement).splitlines()[0]
 
 
 def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:
     plan = LockstepPlan(steps=200, seed=2, allow=("no-up-to-date-check",))
-    rejection = judge_peer(mutant("vote-for-whoever-asks-first"), plan).rejection
+    rejection = judge_adapter(mutant("vote-for-whoever-asks-first"), plan).rejection
     assert rejection is not None
     assert "of a search that began with the differences" in rejection.where
 
 
 def test_a_harmless_difference_is_accepted_after_the_search() -> None:
-    judgement = judge_peer(mutant("match-goes-back"), LockstepPlan(steps=800, seed=1, allow=("HandleAcknowledgement",)))
+    judgement = judge_adapter(
+        mutant("match-goes-back"), LockstepPlan(steps=800, seed=1, allow=("HandleAcknowledgement",))
+    )
     assert judgement.is_accepted, str(judgement)
     assert "search for a broken promise" in judgement.details
     assert "unsafe" not in str(judgement)
 
 
 def skipping_terms(after_runs: int = 0) -> Changed:
-    """Return a peer whose servers only skip terms. After some runs, they also keep a vote that they never gave."""
+    """Return an adapter whose servers only skip terms. After some runs, they also keep a vote that they never gave."""
     runs, terms = count(1), count(2, 2)
     run = 0
 
@@ -59,26 +61,26 @@ def skipping_terms(after_runs: int = 0) -> Changed:
     return Changed(change)
 
 
-def test_an_allowed_difference_does_not_excuse_a_peer_that_does_nothing() -> None:
-    judgement = judge_peer(skipping_terms(), LockstepPlan(steps=200, seed=1, allow=("skip-terms",)))
+def test_an_allowed_difference_does_not_excuse_an_adapter_that_does_nothing() -> None:
+    judgement = judge_adapter(skipping_terms(), LockstepPlan(steps=200, seed=1, allow=("skip-terms",)))
     assert judgement.verdict == "inconclusive", str(judgement)
 
 
 def test_a_difference_that_only_the_search_meets_counts() -> None:
-    peer = skipping_terms(after_runs=1)
+    adapter = skipping_terms(after_runs=1)
     plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
-    assert [difference.condition for difference in judge_peer(peer, plan).unsafe] == ["UpdateTerm.vote"]
+    assert [difference.condition for difference in judge_adapter(adapter, plan).unsafe] == ["UpdateTerm.vote"]
 
 
 def test_a_search_without_time_is_incomplete() -> None:
-    peer = skipping_terms()
+    adapter = skipping_terms()
     plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
-    search = HarmSearch(peer, plan, drive(peer, plan))
+    search = HarmSearch(adapter, plan, drive(adapter, plan))
     assert search.broken_run(is_over=lambda: True) is None
     assert search.why.startswith("time limit reached")
 
 
-def test_an_unknown_name_is_refused_before_the_peer_starts() -> None:
+def test_an_unknown_name_is_refused_before_the_adapter_starts() -> None:
     with pytest.raises(UsageError, match="invalid --allow 'Timeouts'"):
         judge_lockstep("no-such-program", allow=["Timeouts"])
 

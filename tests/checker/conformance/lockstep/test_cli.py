@@ -9,7 +9,7 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.conformance import judge_trace, replay_lockstep
 from raftproof.conformance.lockstep import schedules
-from tests.checker.conformance.lockstep.peers import COMMAND
+from tests.checker.conformance.lockstep.adapters import COMMAND
 
 PEER = shlex.join(COMMAND)
 
@@ -18,17 +18,17 @@ def lockstep(*arguments: str) -> int:
     return main(["judge", "lockstep", "--adapter", PEER, *arguments])
 
 
-def test_a_correct_peer(capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_correct_adapter(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--steps", "800", "--seed", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)
     assert (document["verdict"], document["unit"], document["rejection"]) == ("accept", "steps", None)
     assert document["details"]["recoveries"] == "2 (the reference: 2)"
 
 
-def test_a_wrong_peer_is_saved_and_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_wrong_adapter_is_saved_and_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "new" / "found.json"
-    peer = f"{PEER} --mutant compare-term-only"
-    assert main(["judge", "lockstep", "--adapter", peer, "--seed", "1", "--save", str(file)]) == 1
+    adapter = f"{PEER} --mutant compare-term-only"
+    assert main(["judge", "lockstep", "--adapter", adapter, "--seed", "1", "--save", str(file)]) == 1
     out = capsys.readouterr().out
     command = out[out.index("to run it again: ") :].removeprefix("to run it again: ").splitlines()[0]
     assert main(shlex.split(command)[1:]) == 1
@@ -51,8 +51,8 @@ def test_a_wrong_peer_is_saved_and_replayed(tmp_path: Path, capsys: pytest.Captu
 @pytest.mark.thorough
 def test_a_schedule_that_is_not_possible_says_nothing(tmp_path: Path) -> None:
     file = tmp_path / "found.json"
-    peer = [*COMMAND, "--mutant", "send-before-persist"]
-    assert main(["judge", "lockstep", "--adapter", shlex.join(peer), "--seed", "1", "--save", str(file)]) == 1
+    adapter = [*COMMAND, "--mutant", "send-before-persist"]
+    assert main(["judge", "lockstep", "--adapter", shlex.join(adapter), "--seed", "1", "--save", str(file)]) == 1
     schedule = schedules.read_schedule(file)
     changed = schedules.msgspec.structs.replace(
         schedule, events=[e for e in schedule.events if e.do != "deliver"] + [schedule.events[-1]] * 2
@@ -87,7 +87,7 @@ def test_a_bad_file(text: str | None, complaint: str, tmp_path: Path, capsys: py
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (["--network", "tcp"], "--network must be one of any, at-most-once, fifo, not 'tcp'"),
+        (["--network", "tcp"], "--network must be one of duplicating, unordered, fifo, not 'tcp'"),
         (["--servers", "99"], "servers must be from 1 to 9, not 99"),
         (["--steps", "0"], "steps is too small: 0"),
     ],

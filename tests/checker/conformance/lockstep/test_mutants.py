@@ -4,15 +4,14 @@ from dataclasses import replace
 
 import pytest
 
-from adapters.faulty import FAULTS
-from raftproof.conformance.lockstep.api import LockstepOutcome, LockstepPlan, drive, judge_peer
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.api import LockstepOutcome, LockstepPlan, drive, judge_adapter
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
 from raftproof.raft import MUTANTS
 from raftproof.raft.mutants import PROGRESS
+from tests.checker.conformance.lockstep.adapters import lying
 from tests.checker.conformance.lockstep.mutants import FOUND, Found
-from tests.checker.conformance.lockstep.peers import lying
 from tests.conftest import ROOT
 
 HARMLESS = [name for name, mutant in MUTANTS.items() if mutant.violates is None]
@@ -36,7 +35,7 @@ def plan_for(found: Found) -> LockstepPlan:
 
 
 def driven(name: str, plan: LockstepPlan) -> LockstepOutcome:
-    return drive(ReferencePeer(MUTANTS[name].variant, name), plan)
+    return drive(ReferenceAdapter(MUTANTS[name].variant, name), plan)
 
 
 def test_every_mutant_is_found_or_invisible_or_harmless_or_says_why_it_is_none_of_these() -> None:
@@ -53,7 +52,7 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
     assert (outcome.last.rejection.rule, outcome.requests) == (found.rule, found.requests)
 
     def begin() -> LockstepRun:
-        return plan.begin(ReferencePeer(MUTANTS[name].variant, name), outcome.last.seed)
+        return plan.begin(ReferenceAdapter(MUTANTS[name].variant, name), outcome.last.seed)
 
     run = ScheduleShrinker(begin, found.rule, LockstepPlan().shrink_requests).shrink(outcome.last.events)
     assert run is not None
@@ -64,7 +63,7 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
     for position in range(len(run.events)):
         fewer = replay(begin, [*run.events[:position], *run.events[position + 1 :]])
         assert fewer.rejection is None or fewer.rejection.rule != found.rule, f"event {position + 1} is not needed"
-    correct = replay(lambda: plan.begin(ReferencePeer(), outcome.last.seed), run.events)
+    correct = replay(lambda: plan.begin(ReferenceAdapter(), outcome.last.seed), run.events)
     assert correct.rejection is None
 
 
@@ -72,7 +71,7 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
 @pytest.mark.parametrize("name", FOUND)
 def test_a_harmful_mutant_breaks_a_promise_or_differs(name: str) -> None:
     plan = replace(plan_for(FOUND[name]), strict=False)
-    judgement = judge_peer(ReferencePeer(MUTANTS[name].variant, name), plan)
+    judgement = judge_adapter(ReferenceAdapter(MUTANTS[name].variant, name), plan)
     assert judgement.verdict == ("reject" if FOUND[name].promise else "differs"), str(judgement)
     assert judgement.rejection is None or judgement.rejection.rule == FOUND[name].promise
     assert "schedule" in judgement.details
@@ -80,16 +79,16 @@ def test_a_harmful_mutant_breaks_a_promise_or_differs(name: str) -> None:
 
 @pytest.mark.thorough(but=["drop-vote", "raise-commit", "lose-entry-on-restart"])
 @pytest.mark.parametrize("fault", [fault for fault in FAULTS if fault != "double-vote"])
-def test_a_lying_peer_is_found(fault: str) -> None:
+def test_a_lying_adapter_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""
-    judgement = judge_peer(lying(fault), LockstepPlan(seed=1, runs=20))
+    judgement = judge_adapter(lying(fault), LockstepPlan(seed=1, runs=20))
     assert judgement.verdict == ("differs" if fault in ("raise-match", "wrong-term") else "reject"), str(judgement)
 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", [*INVISIBLE, *HARMLESS])
 def test_what_is_harmless_or_invisible_to_the_specification_is_accepted(name: str) -> None:
-    judgement = judge_peer(ReferencePeer(MUTANTS[name].variant, name), LockstepPlan(seed=1))
+    judgement = judge_adapter(ReferenceAdapter(MUTANTS[name].variant, name), LockstepPlan(seed=1))
     assert judgement.is_accepted, str(judgement)
 
 

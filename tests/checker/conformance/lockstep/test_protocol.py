@@ -14,12 +14,12 @@ import pytest
 
 from raftproof.conformance import judge_lockstep
 from raftproof.conformance.lockstep import adapter
-from raftproof.conformance.lockstep.adapter import Adapter
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer
+from raftproof.conformance.lockstep.adapter import AdapterProcess
+from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.errors import UsageError
-from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
+from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
 
 BEGIN = {"do": "begin", "servers": ["1"], "seed": 0}
 
@@ -76,17 +76,17 @@ STOPPING_PROCESSES = {
 
 @pytest.mark.parametrize(("text", "reason"), STOPPING_PROCESSES.values(), ids=STOPPING_PROCESSES)
 def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> None:
-    with closing(Adapter(program(text))) as peer:
-        judgement = judge_peer(peer, LockstepPlan(servers=1, steps=10, shrink_requests=2))
+    with closing(AdapterProcess(program(text))) as adapter:
+        judgement = judge_adapter(adapter, LockstepPlan(servers=1, steps=10, shrink_requests=2))
     assert judgement.rejection is not None
     assert judgement.rejection.rule == "No Panic"
-    with closing(Adapter(program(text))) as peer:
-        peer.ask(BEGIN)
+    with closing(AdapterProcess(program(text))) as adapter:
+        adapter.ask(BEGIN)
         with pytest.raises(StoppedError, match=reason):
-            peer.ask({"do": "timeout", "server": "1"})
+            adapter.ask({"do": "timeout", "server": "1"})
 
 
-class Impatient(Adapter):
+class Impatient(AdapterProcess):
     """An adapter with a long timeout for its first answers, and a short one after them."""
 
     def __init__(self, text: str, answers: int) -> None:
@@ -104,8 +104,10 @@ class Impatient(Adapter):
 @pytest.mark.parametrize(("answers", "awaited"), [(0, '{"do":"begin"'), (1, '{"do":"timeout"')])
 def test_silence_is_inconclusive(answers: int, awaited: str) -> None:
     """The adapter may be slow or blocked; the judge cannot know."""
-    with closing(Impatient(f"{BEGINS if answers else ''}; import time; time.sleep(999)".strip("; "), answers)) as peer:
-        judgement = judge_peer(peer, LockstepPlan(servers=1, steps=10))
+    with closing(
+        Impatient(f"{BEGINS if answers else ''}; import time; time.sleep(999)".strip("; "), answers)
+    ) as adapter:
+        judgement = judge_adapter(adapter, LockstepPlan(servers=1, steps=10))
     assert judgement.verdict == "inconclusive"
     assert f"has not responded to {awaited}" in judgement.why
     assert "within 0.1 s" in judgement.why
@@ -144,11 +146,11 @@ def test_who_waits_for_a_processor() -> None:
 
 
 def test_an_adapter_that_ends_between_runs_is_a_bad_one() -> None:
-    with closing(Adapter(program(f'{BEGINS}; print(\'{{"unsupported": "all"}}\', flush=True)'))) as peer:
-        peer.ask(BEGIN)
-        peer.ask({"do": "timeout", "server": "1"})
+    with closing(AdapterProcess(program(f'{BEGINS}; print(\'{{"unsupported": "all"}}\', flush=True)'))) as adapter:
+        adapter.ask(BEGIN)
+        adapter.ask({"do": "timeout", "server": "1"})
         with pytest.raises(AdapterError, match="ended with exit code 0 before its response"):
-            LockstepRun(peer, ["1"], 0)
+            LockstepRun(adapter, ["1"], 0)
 
 
 def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
@@ -159,25 +161,25 @@ def test_a_rejection_stands_when_the_adapter_fails_afterwards() -> None:
         begun.extend([request] if request["do"] == "begin" else [])
         return {"nonsense": 1} if len(begun) > 1 else {"error": "x"} if request["do"] == "heartbeat" else ask(request)
 
-    judgement = judge_peer(Changed(change), LockstepPlan(seed=1, runs=1))
+    judgement = judge_adapter(Changed(change), LockstepPlan(seed=1, runs=1))
     assert judgement.verdict == "reject"
     assert "did not break the rule again" in judgement.details["repeated"]
 
 
 def test_an_adapter_that_has_failed_is_started_anew() -> None:
-    with closing(Adapter(program(f"{BEGINS}; raise SystemExit"))) as peer:
+    with closing(AdapterProcess(program(f"{BEGINS}; raise SystemExit"))) as adapter:
         for _ in range(2):
-            assert peer.ask(BEGIN)["peer"] == "p"
+            assert adapter.ask(BEGIN)["peer"] == "p"
             with pytest.raises(StoppedError):
-                peer.ask({"do": "crash", "server": "1"})
+                adapter.ask({"do": "crash", "server": "1"})
 
 
 def test_nothing_is_left_of_a_process() -> None:
     child = "import subprocess, sys; print(subprocess.Popen(['sleep', '60']).pid, flush=True); "
     ignoring = "import signal, time; signal.signal(signal.SIGTERM, signal.SIG_IGN); time.sleep(60)"
-    with closing(Adapter(program(child + ignoring))) as peer:
-        pid = peer.ask(BEGIN)
-        process = peer._process
+    with closing(AdapterProcess(program(child + ignoring))) as adapter:
+        pid = adapter.ask(BEGIN)
+        process = adapter._process
     assert process.returncode == -signal.SIGKILL
     assert is_gone(pid)
 
@@ -275,11 +277,11 @@ BAD_ANSWERS = {
 @pytest.mark.parametrize(("change", "complaint"), BAD_ANSWERS.values(), ids=BAD_ANSWERS)
 def test_a_bad_answer(change: Any, complaint: str) -> None:
     with pytest.raises(AdapterError, match=complaint):
-        judge_peer(Changed(change), LockstepPlan(seed=1))
+        judge_adapter(Changed(change), LockstepPlan(seed=1))
 
 
 def test_an_error_is_a_rejection() -> None:
-    judgement = judge_peer(Changed(answering("heartbeat", {"error": "index out of range"})), LockstepPlan(seed=1))
+    judgement = judge_adapter(Changed(answering("heartbeat", {"error": "index out of range"})), LockstepPlan(seed=1))
     assert judgement.rejection is not None
     assert (judgement.rejection.rule, judgement.rejection.reason) == ("No Panic", "index out of range")
     assert judgement.details["schedule"].startswith("1 requests")
@@ -291,7 +293,7 @@ def test_what_is_not_supported_is_left_out_and_told() -> None:
             return {**ask(request), "can": []}
         return {"unsupported": "no disk"} if request["do"] == "crash" else ask(request)
 
-    judgement = judge_peer(Changed(change), LockstepPlan(steps=800, seed=1))
+    judgement = judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1))
     assert judgement.is_accepted
     assert judgement.details["left out, because it is not supported: crash"] == "no disk"
     assert judgement.details["restarts"].startswith("0 ")
@@ -304,14 +306,14 @@ def test_crashes_within_steps_are_asked_only_of_who_can() -> None:
         asked.append(request)
         return {**ask(request), "can": []} if request["do"] == "begin" else ask(request)
 
-    assert judge_peer(Changed(change), LockstepPlan(steps=800, seed=1)).is_accepted
+    assert judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1)).is_accepted
     assert not any("crash_after" in request for request in asked)
     del asked[:]
-    judge_peer(Changed(lambda request, ask: asked.append(request) or ask(request)), LockstepPlan(steps=800, seed=1))
+    judge_adapter(Changed(lambda request, ask: asked.append(request) or ask(request)), LockstepPlan(steps=800, seed=1))
     assert sum("crash_after" in request for request in asked) > 10
 
 
-def test_the_command_line_of_the_reference_peer() -> None:
+def test_the_command_line_of_the_reference_adapter() -> None:
     judgement = judge_lockstep([*COMMAND, "--mutant", "half-rounded-down"], steps=100, seed=1)
     assert judgement.rejection is not None
     assert judgement.subject == "raftimpl, mutant half-rounded-down in lockstep, seed 1"

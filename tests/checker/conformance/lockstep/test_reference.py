@@ -1,31 +1,31 @@
 """The reference is accepted, on every network and in clusters of every size; one that does nothing is not."""
 
 from collections.abc import Mapping
-from typing import Any, get_args
+from typing import Any
 
 import pytest
 
 from raftproof.conformance import judge_lockstep
-from raftproof.conformance.lockstep.api import LockstepPlan, drive, judge_peer
+from raftproof.conformance.lockstep.api import LockstepPlan, drive, judge_adapter
 from raftproof.conformance.lockstep.protocol import LockstepEvent
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import FIGURES, LockstepRun, recovers
-from raftproof.conformance.trace.network import NetworkName
 from raftproof.errors import UsageError
-from tests.checker.conformance.lockstep.peers import COMMAND, Ask, Changed
+from raftproof.model import Network
+from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
 
 
 @pytest.mark.thorough(but=["[3-"])
-@pytest.mark.parametrize("network", get_args(NetworkName))
+@pytest.mark.parametrize("network", Network)
 @pytest.mark.parametrize("servers", [1, 2, 3, 5])
-def test_the_reference_is_accepted(network: NetworkName, servers: int) -> None:
-    judgement = judge_peer(ReferencePeer(), LockstepPlan(servers, 1_200, 5, network=network))
+def test_the_reference_is_accepted(network: Network, servers: int) -> None:
+    judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(servers, 1_200, 5, network=network))
     assert judgement.is_accepted, str(judgement)
     assert judgement.checked > 600
 
 
 def test_much_happens() -> None:
-    outcome = drive(ReferencePeer(), LockstepPlan(seed=1))
+    outcome = drive(ReferenceAdapter(), LockstepPlan(seed=1))
     assert dict(outcome.figures) == {
         "elections begun": 341,
         "elections won": 40,
@@ -37,7 +37,7 @@ def test_much_happens() -> None:
         "restarts": 87,
         "recoveries": 5,
     }
-    with_changes = drive(ReferencePeer(), LockstepPlan(steps=400, seed=1, spares=2)).figures
+    with_changes = drive(ReferenceAdapter(), LockstepPlan(steps=400, seed=1, spares=2)).figures
     assert set(outcome.figures) | {"membership changes"} == set(with_changes) == set(FIGURES)
 
 
@@ -57,7 +57,7 @@ def test_the_same_seed_asks_for_the_same() -> None:
 
 def test_in_a_process_it_is_the_same_as_in_this_one() -> None:
     judgement = judge_lockstep(COMMAND, steps=400, seed=3)
-    here = judge_peer(ReferencePeer(), LockstepPlan(steps=400, seed=3))
+    here = judge_adapter(ReferenceAdapter(), LockstepPlan(steps=400, seed=3))
     assert judgement.is_accepted
     assert (judgement.checked, judgement.details) == (here.checked, here.details)
 
@@ -73,13 +73,13 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
 
 
 @pytest.mark.parametrize(("change", "lacks"), [(lazy, "elections begun"), (busy, "client entries taken")])
-def test_a_peer_that_does_nothing_is_not_accepted(change: Any, lacks: str) -> None:
-    judgement = judge_peer(Changed(change), LockstepPlan(steps=800, seed=1))
+def test_an_adapter_that_does_nothing_is_not_accepted(change: Any, lacks: str) -> None:
+    judgement = judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1))
     assert judgement.verdict == "inconclusive"
     assert judgement.why.startswith(f"{lacks}: 0, but ")
 
 
-def test_a_peer_that_does_not_recover_is_not_accepted() -> None:
+def test_an_adapter_that_does_not_recover_is_not_accepted() -> None:
     """It loses whatever is delivered late in the last run."""
 
     asked = []
@@ -88,13 +88,13 @@ def test_a_peer_that_does_not_recover_is_not_accepted() -> None:
         asked.append(request)
         return {"steps": []} if request["do"] == "deliver" and len(asked) > 2_100 else ask(request)
 
-    judgement = judge_peer(Changed(change), LockstepPlan(seed=1))
+    judgement = judge_adapter(Changed(change), LockstepPlan(seed=1))
     assert judgement.verdict == "inconclusive"
     assert "does not recover" in judgement.why
 
 
-def test_a_peer_that_cannot_crash_within_a_step_crashes_after_it() -> None:
-    """So it can replay the schedule of another peer."""
+def test_an_adapter_that_cannot_crash_within_a_step_crashes_after_it() -> None:
+    """So it can replay the schedule of another adapter."""
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         assert "crash_after" not in request
@@ -107,7 +107,7 @@ def test_a_peer_that_cannot_crash_within_a_step_crashes_after_it() -> None:
 
 
 def test_calm_ends_when_all_know_of_a_new_entry() -> None:
-    run = LockstepRun(ReferencePeer(), ["1", "2", "3"], 1)
+    run = LockstepRun(ReferenceAdapter(), ["1", "2", "3"], 1)
     run.execute(LockstepEvent(1, "timeout", "1"))
     run.execute(LockstepEvent(2, "crash", "3"))
     assert recovers(run)
@@ -132,13 +132,13 @@ def test_plans_that_make_no_sense(plan: dict[str, int], fault: str) -> None:
 
 
 def test_no_time_at_all() -> None:
-    judgement = judge_peer(ReferencePeer(), LockstepPlan(max_seconds=0))
+    judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(max_seconds=0))
     assert (judgement.verdict, judgement.why) == ("inconclusive", "time limit reached after 0 of 2,000 requests")
 
 
 @pytest.mark.parametrize("runs", [None, 1])
 def test_too_little_time_is_no_accept(runs: int | None) -> None:
-    judgement = judge_peer(ReferencePeer(), LockstepPlan(steps=500_000, runs=runs, max_seconds=0.3))
+    judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(steps=500_000, runs=runs, max_seconds=0.3))
     assert judgement.verdict == "inconclusive"
     assert judgement.why.startswith("time limit reached after ")
     assert judgement.checked

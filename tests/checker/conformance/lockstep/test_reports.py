@@ -4,12 +4,12 @@ from collections.abc import Mapping
 from itertools import count
 from typing import Any
 
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer, schedule_in_words
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter, schedule_in_words
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import recovers
 from raftproof.conformance.lockstep.schedules import schedule_of
 from raftproof.refinement import steps as msg
-from tests.checker.conformance.lockstep.peers import Ask, Changed, lying
+from tests.checker.conformance.lockstep.adapters import Ask, Changed, lying
 
 
 def test_messages_have_no_invented_fields() -> None:
@@ -38,13 +38,13 @@ def test_a_long_schedule_is_cut_in_the_report_only() -> None:
 
 def test_the_report_has_the_requested_number_of_requests() -> None:
     asked = []
-    peer = Changed(lambda request, ask: asked.append(request["do"]) or ask(request))
-    requests = judge_peer(peer, LockstepPlan(steps=301, runs=2)).details["requests"]
+    adapter = Changed(lambda request, ask: asked.append(request["do"]) or ask(request))
+    requests = judge_adapter(adapter, LockstepPlan(steps=301, runs=2)).details["requests"]
     assert requests == f"301 in 2 runs, and {len(asked) - asked.count('begin') - 301} more to recover"
 
 
 def test_a_rejection_names_the_last_line_of_its_schedule() -> None:
-    judgement = judge_peer(lying("forget-term"), LockstepPlan(seed=1))
+    judgement = judge_adapter(lying("forget-term"), LockstepPlan(seed=1))
     assert judgement.details["schedule"].startswith("3 requests")
     assert "; request 3 of the shortest schedule" in str(judgement)
 
@@ -65,5 +65,5 @@ def test_endless_messages_end_the_recovery() -> None:
 
 
 def test_the_time_limit_ends_the_recovery() -> None:
-    run = LockstepPlan().begin(ReferencePeer(), 1)
+    run = LockstepPlan().begin(ReferenceAdapter(), 1)
     assert recovers(run, is_over=lambda: run.requests > 0) is None

@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from raftproof.conformance.lockstep.adapter import Adapter
+from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_peer
+from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter
 from tests.conftest import ROOT
 from tests.support.toolchains import BUILD, build, go_program, java_command, rust_program
 
@@ -30,9 +30,9 @@ COMMANDS = {
 @pytest.mark.thorough(but=["[c]"])
 @pytest.mark.parametrize("language", COMMANDS)
 def test_a_template_is_correct(language: str) -> None:
-    with closing(Adapter(COMMANDS[language]())) as adapter:
+    with closing(AdapterProcess(COMMANDS[language]())) as adapter:
         judgement = check_adapter(adapter)
         assert judgement.checked == len(QUESTIONS), str(judgement)
         for servers, steps in ((1, 400), (2, 400), (3, 2_000), (5, 1_200)):
-            judgement = judge_peer(adapter, LockstepPlan(servers, steps, seed=1))
+            judgement = judge_adapter(adapter, LockstepPlan(servers, steps, seed=1))
             assert judgement.is_accepted, str(judgement)

@@ -185,7 +185,7 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
          step("a", "other", {**LEADS, "configuration": {"voters": ["a"]}})],
         ["Apply.configuration", "commit-without-a-quorum"]),
     "a message arrives twice": (
-        [header(network="at-most-once"), *COMMITMENT, COMMITMENT[-1]], ["repeat-or-reorder-messages"]),
+        [header(network="unordered"), *COMMITMENT, COMMITMENT[-1]], ["repeat-or-reorder-messages"]),
     "a message was never sent": (
         [header(network="fifo"), *ELECTION, gets(success("ca", 1, 1), LEADS)], ["receive-what-nobody-sent"]),
 }  # fmt: skip

@@ -6,8 +6,8 @@ from itertools import islice
 
 import pytest
 
-from raftproof.conformance.trace.etcd.validator import EtcdJudge
-from raftproof.conformance.trace.network import NETWORKS, Unreliable
+from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
+from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.lines import Lines
 from raftproof.refinement.log import Log
 from tests.checker.conformance.trace import steady
@@ -15,7 +15,7 @@ from tests.checker.conformance.trace import steady
 SHORT, LONG = 1_000, 3_000
 
 
-class OfFew(Unreliable):
+class OfFew(DuplicatingNetwork):
     """Remembers so few messages that the shorter trace has more."""
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class OfFew(Unreliable):
 def test_memory_does_not_grow_with_the_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     """For a million events see benchmarks/traces.py: there the messages that are remembered take most of it."""
     monkeypatch.setitem(NETWORKS, "any", OfFew)
-    judge, lines, trace = EtcdJudge(), Lines("generated", io.BytesIO()), steady.lines()
+    judge, lines, trace = EtcdTraceValidator(), Lines("generated", io.BytesIO()), steady.lines()
     held = {}
     tracemalloc.start()
     try:
@@ -44,7 +44,7 @@ def test_logs_are_put_into_words_only_for_a_rejection(monkeypatch: pytest.Monkey
     def fail(log: Log) -> str:
         raise AssertionError(f"a log up to {log.last} is put into words")
 
-    judge, lines = EtcdJudge(), Lines("generated", io.BytesIO())
+    judge, lines = EtcdTraceValidator(), Lines("generated", io.BytesIO())
     monkeypatch.setattr(Log, "__str__", fail)
     for text in islice(steady.lines(), 2_000):
         assert judge.line(lines, text) is None

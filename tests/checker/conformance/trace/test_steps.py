@@ -67,7 +67,7 @@ def with_change(records: list[Record], place: int, path: str, value: Any) -> lis
 
 
 @pytest.mark.parametrize("name", STORIES)
-@pytest.mark.parametrize("network", ["any", "at-most-once", "fifo"])
+@pytest.mark.parametrize("network", ["duplicating", "unordered", "fifo"])
 def test_legal_steps_are_accepted(name: str, network: str, tmp_path: Path) -> None:
     judgement = judged(tmp_path, file_of(name, network=network))
     assert judgement.is_accepted, str(judgement)
@@ -336,9 +336,11 @@ OVERTAKEN = [
 
 
 @pytest.mark.parametrize(
-    ("steps", "accepting"), [(AGAIN, {"any"}), (OVERTAKEN, {"any", "at-most-once"})], ids=["again", "overtaken"]
+    ("steps", "accepting"),
+    [(AGAIN, {"duplicating"}), (OVERTAKEN, {"duplicating", "unordered"})],
+    ids=["again", "overtaken"],
 )
-@pytest.mark.parametrize("network", ["any", "at-most-once", "fifo"])
+@pytest.mark.parametrize("network", ["duplicating", "unordered", "fifo"])
 def test_networks(steps: list[Record], accepting: set[str], network: str, tmp_path: Path) -> None:
     """A message that arrives twice; one that overtakes another. What the caller says counts, not the header."""
     again = {**steps[-1], "state": FOLLOWS}

@@ -31,10 +31,11 @@ from raftproof.conformance.trace.network import NETWORKS, InconclusiveError
 from raftproof.conformance.trace.properties import SafetyProperties
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
+from raftproof.model import Network
 from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
 from raftproof.refinement.log import Log, LogEntry
 from raftproof.refinement.server import Server
-from raftproof.refinement.steps import NetworkName, TraceConfiguration
+from raftproof.refinement.steps import TraceConfiguration
 
 STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
 COMPLETE = "the trace has every event that etcd's raft can record; an id always belongs to the same server"
@@ -77,13 +78,13 @@ def leads_to(changes: tuple[SingleChange, ...], one: TraceConfiguration, other: 
     return not one.outgoing and (is_simple or other == TraceConfiguration(voters, one.voters))
 
 
-class EtcdJudge:
+class EtcdTraceValidator:
     """Judges the events of a trace of etcd's raft. `checked` counts the allowed ones."""
 
     unit = "events"
     against = "the actions of the specification (raftspec.raft) and the safety properties of Raft (Figure 3)"
 
-    def __init__(self, network: NetworkName = "any") -> None:
+    def __init__(self, network: Network = Network.DUPLICATING) -> None:
         self._network = NETWORKS[network]()
         self.assumptions = (self._network.meaning, STORAGE, COMPLETE)
         self._actions, self._properties = Actions(leads_to), SafetyProperties()
@@ -490,19 +491,19 @@ class EtcdJudge:
         self._network.send((message.source, message.to), message, sent)
 
 
-HANDLERS: dict[str, Callable[[EtcdJudge, EtcdEvent, EtcdServer], list[Alternative]]] = {
+HANDLERS: dict[str, Callable[[EtcdTraceValidator, EtcdEvent, EtcdServer], list[Alternative]]] = {
     INIT_STATE: lambda judge, event, node: node.alternatives,  # never called: `_judge` handles the start of a server
-    "BecomeFollower": EtcdJudge._become_follower,
-    "BecomeCandidate": EtcdJudge._become_candidate,
-    "BecomeLeader": EtcdJudge._become_leader,
-    "Commit": EtcdJudge._commit,
-    "Replicate": EtcdJudge._propose,
-    "ChangeConf": EtcdJudge._propose,
-    "ApplyConfChange": EtcdJudge._apply_change,
+    "BecomeFollower": EtcdTraceValidator._become_follower,
+    "BecomeCandidate": EtcdTraceValidator._become_candidate,
+    "BecomeLeader": EtcdTraceValidator._become_leader,
+    "Commit": EtcdTraceValidator._commit,
+    "Replicate": EtcdTraceValidator._propose,
+    "ChangeConf": EtcdTraceValidator._propose,
+    "ApplyConfChange": EtcdTraceValidator._apply_change,
     "Ready": lambda judge, event, node: node.matching(event),  # it only shows the state
     **{
         f"{verb}{what}{kind}": handler
-        for verb, handler in (("Send", EtcdJudge._send), ("Receive", EtcdJudge._receive))
+        for verb, handler in (("Send", EtcdTraceValidator._send), ("Receive", EtcdTraceValidator._receive))
         for what in ("AppendEntries", "RequestVote")
         for kind in ("Request", "Response")
     },

@@ -1,11 +1,11 @@
-"""Peers that are not as they should be."""
+"""Adapters that are not as they should be."""
 
 import sys
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from adapters.faulty import FAULTS
-from raftproof.conformance.lockstep.reference_adapter import ReferencePeer
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 
 COMMAND = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
 
@@ -13,7 +13,7 @@ COMMAND = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapt
 Ask = Callable[[Mapping[str, Any]], dict[str, Any]]
 
 
-class Changed(ReferencePeer):
+class Changed(ReferenceAdapter):
     """The reference, with somebody between it and who asks."""
 
     def __init__(self, change: Callable[[Mapping[str, Any], Ask], Any]) -> None:
