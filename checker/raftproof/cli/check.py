@@ -16,7 +16,7 @@ from raftproof.cli.output import progress_on_stderr, require_folder, require_wri
 from raftproof.cli.results import LABELS, report
 from raftproof.cli.suite import explorations_with, print_suite, report_suite
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
-from raftproof.engine.partitions import Cell, Division
+from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.errors import UsageError
 from raftproof.model import Kind, Network, Property, System
 from raftproof.raft.bounds import Bounds
@@ -30,7 +30,7 @@ from raftproof.report import dot, graphml
 from raftproof.report.text import counted
 from raftproof.tasks import LocalTasks, Tasks, tasks_on
 
-MAX_CELLS = 1_000
+MAX_PARTITIONS = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
@@ -71,9 +71,13 @@ def check(
     max_states: Annotated[int | None, o.option("Stop after this number of states.")] = None,
     max_depth: Annotated[int | None, o.option("Stop after this number of steps.")] = None,
     max_seconds: o.MaxSecondsOption = None,
-    max_memory: Annotated[str | None, o.option("Divide into cells to stay near this size, such as 8G.", "SIZE")] = None,
-    cells: Annotated[int | None, o.option("Divide into at least this many cells, if the bounds allow.", "N")] = None,
-    checkpoint: Annotated[Path | None, o.option("Save finished cells here, and skip those saved.", "DIR")] = None,
+    max_memory: Annotated[
+        str | None, o.option("Divide into partitions to stay near this size, such as 8G.", "SIZE")
+    ] = None,
+    partitions: Annotated[
+        int | None, o.option("Divide into at least this many partitions, if the bounds allow.", "N")
+    ] = None,
+    checkpoint: Annotated[Path | None, o.option("Save finished partitions here, and skip those saved.", "DIR")] = None,
     ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
@@ -102,7 +106,7 @@ def check(
       raftproof check --servers 2 --terms 1 --mode exact --graph states.dot
       raftproof check --entries 1 --crashes 0 --compactions 1
       raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
-      raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cells
+      raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint partitions
     """
     bounds = Bounds(**limits, candidates=o.candidates(candidates), cut=o.cut(cut))
     mutant = variant_name(mutant, rules)
@@ -115,7 +119,7 @@ def check(
         print_suite(explorations_with(only))
         return 0
     if not has_bounds(context):
-        require_bounds_for({"--graph": graph, "--cells": cells, "--checkpoint": checkpoint})
+        require_bounds_for({"--graph": graph, "--partitions": partitions, "--checkpoint": checkpoint})
         suite = explorations_with(only)
         with tasks_for(workers, ray) as tasks:
             running = run_suite(suite, tasks, mutant, only or (), chosen_mode or "merging", symmetry, stops)
@@ -128,9 +132,9 @@ def check(
     problem = CheckWithProgress(bounds, mutant, tuple(names), chosen_mode, symmetry, code_of(mutant))
     with progress_on_stderr("check") as progress:
         size = save_graph(graph, system, properties, symmetry, graph_max_states, progress) if graph else ""
-        is_divided = bool(max_memory or checkpoint) or cells is not None or ray is not None
+        is_divided = bool(max_memory or checkpoint) or partitions is not None or ray is not None
         whole = None if is_divided else problem.check((), workers=workers, progress=progress, **asdict(stops))
-    result = whole or explore_in_cells(problem, stops, workers, cells, checkpoint, ray)
+    result = whole or explore_in_partitions(problem, stops, workers, partitions, checkpoint, ray)
     report(result, bounds, mutant, json, save)
     if graph and json != "-":
         typer.echo(f"\nThe state graph is in {graph}: {size}.")
@@ -138,23 +142,30 @@ def check(
 
 
 class CheckWithProgress(RaftCheck):
-    """A check whose cells report their progress from their own processes."""
+    """A check whose partitions report their progress from their own processes."""
 
-    def check(self, cell: Cell, **options: Any) -> Result:
-        with progress_on_stderr(f"check ({self.name(cell)})", may_redraw=False) as progress:
-            return super().check(cell, **{"progress": progress} | options)
+    def check(self, partition: Partition, **options: Any) -> Result:
+        with progress_on_stderr(f"check ({self.name(partition)})", may_redraw=False) as progress:
+            return super().check(partition, **{"progress": progress} | options)
 
 
-def explore_in_cells(
-    problem: RaftCheck, limits: Limits, workers: int | None, cells: int | None, checkpoint: Path | None, ray: str | None
+def explore_in_partitions(
+    problem: RaftCheck,
+    limits: Limits,
+    workers: int | None,
+    partitions: int | None,
+    checkpoint: Path | None,
+    ray: str | None,
 ) -> Result:
-    require_count("--cells", cells)
+    require_count("--partitions", partitions)
     require_folder(checkpoint, "--checkpoint")
     with tasks_for(workers, ray) as tasks:
         if limits.max_memory is None and tasks.shares_memory:
             limits = replace(limits, max_memory=default_memory())
-        division = Division(problem, tasks, limits, checkpoint, lambda text: typer.echo(f"check: {text}", err=True))
-        return division.run(cells or (2 if checkpoint or ray else 1))
+        partitioned = PartitionedCheck(
+            problem, tasks, limits, checkpoint, lambda text: typer.echo(f"check: {text}", err=True)
+        )
+        return partitioned.run(partitions or (2 if checkpoint or ray else 1))
 
 
 def tasks_for(workers: int | None, ray: str | None) -> AbstractContextManager[Tasks]:
@@ -165,8 +176,8 @@ def tasks_for(workers: int | None, ray: str | None) -> AbstractContextManager[Ta
 
 
 def require_count(option: str, number: int | None) -> None:
-    if number is not None and not 1 <= number <= MAX_CELLS:
-        raise UsageError(f"invalid {option} {number}: expected 1 to {MAX_CELLS}")
+    if number is not None and not 1 <= number <= MAX_PARTITIONS:
+        raise UsageError(f"invalid {option} {number}: expected 1 to {MAX_PARTITIONS}")
 
 
 def require_bounds_for(options: dict[str, object]) -> None:

@@ -68,7 +68,7 @@ def report_suite(
             report(result, part.bounds, variant, json, save, fields)
             return EXIT_CODES[result.verdict]
     total = combined(list(results.values()), stop, time.monotonic() - began, "explorations")
-    report(replace(total, bounds={}, cells=1, symmetry=False), None, variant, json, save, fields)
+    report(replace(total, bounds={}, partitions=1, symmetry=False), None, variant, json, save, fields)
     return EXIT_CODES[total.verdict]
 
 

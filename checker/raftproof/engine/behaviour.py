@@ -22,7 +22,7 @@ class Taken(NamedTuple):
     changed: bool
 
 
-class Run:
+class Execution:
     """The state at the end of a behaviour."""
 
     def __init__(self, semantics: Semantics) -> None:

@@ -54,11 +54,11 @@ def state_graph(
     nodes and edges equal `.states` and `.transitions` of `check(system, [], mode="exact")`.
 
     With `symmetry`, if the system has a `permute`, the graph is the quotient: a node is an orbit, that is, a state and
-    all its renamings. It shows the state found first. An event may lead to a renaming of the state that its target
-    shows, except along the first edge to each node.
+    all its permutations. It shows the state found first. An event may lead to a permutation of the state that its
+    target shows, except along the first edge to each node.
 
-    Attributes of the graph: `symmetry` (whether it is a quotient), `all_states` (number of states including renamings),
-    `network` (its kind, as text).
+    Attributes of the graph: `symmetry` (whether it is a quotient), `all_states` (number of states including
+    permutations), `network` (its kind, as text).
 
     Raises TooManyStatesError, a UsageError, if there are more than `max_states` (None: no limit); a graph is never
     truncated. Raises UsageError for a system that cannot be explored.
@@ -74,7 +74,7 @@ def state_graph(
     )
     _fill(graph, Semantics(system), search.symmetry, claims)
     if (graph.number_of_nodes(), graph.number_of_edges()) != (search.states, search.transitions):
-        search.symmetry.refuse("a state has more transitions than its renamings")
+        search.symmetry.refuse("a state has more transitions than its permutations")
     return graph
 
 
@@ -117,7 +117,7 @@ def _fill(graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetr
     edges = count()
 
     def number(state: GlobalState, depth: int) -> int:
-        """Return the number of a state, which it shares with its renamings; add a node if it is new."""
+        """Return the number of a state, which it shares with its permutations; add a node if it is new."""
         if state not in numbers:
             alike = (symmetry.state(state, names) for names in symmetry.permutations)
             numbers[state] = next((numbers[other] for other in alike if other in numbers), len(states))

@@ -93,11 +93,11 @@ class Unused:
 class Result:
     """The verdict of an exploration, and its figures.
 
-    - `states`: distinct global states in modes "exact" (with symmetry: up to renaming) and "reference", kept ones in
+    - `states`: distinct global states in modes "exact" (with symmetry: up to permutation) and "reference", kept ones in
       mode "covering", merged ones in mode "merging".
-    - `all_states`: states including renamings, as any exact checker without symmetry counts them; None in modes
+    - `all_states`: states including permutations, as any exact checker without symmetry counts them; None in modes
       "covering" and "merging".
-    - `local_tuples`: distinct combinations of process states and ghost, including renamings; the same in every mode.
+    - `local_tuples`: distinct combinations of process states and ghost, including permutations; the same in every mode.
       None in mode "merging".
     - `complete`: whether every reachable state was visited; otherwise `limit` names the limit that was reached.
     - `transitions`: enabled inputs, deliveries and losses over all expanded states, without those that change nothing.
@@ -111,10 +111,10 @@ class Result:
     - `stuck`: visited states in which no process can do anything; None in mode "merging", or if not `complete`.
     - `warning`: a likely mistake in the model.
     - `unused`: the inputs and messages without any effect; None if not `complete`, or without `System.audit`.
-    - `cells`: parts that were explored separately. With several, the numbers of states and transitions are sums, in
-      which shared ones count repeatedly, and `peak_memory` is that of the largest.
-    - `fingerprints`: on request, a hash and the number of renamings of each combination, 8 bytes each. They serve to
-      count `local_tuples` over cells; no verdict depends on them.
+    - `partitions`: parts that were explored separately. With several, the numbers of states and transitions are sums,
+      in which shared ones count repeatedly, and `peak_memory` is that of the largest.
+    - `fingerprints`: on request, a hash and the number of permutations of each combination, 8 bytes each. They serve to
+      count `local_tuples` over partitions; no verdict depends on them.
     - `arcs`: on request, the code of the model that a complete exploration has executed.
     """
 
@@ -138,7 +138,7 @@ class Result:
     bounds: dict[str, Any] = field(default_factory=dict)
     stuck: int | None = None
     warning: str | None = None
-    cells: int = 1
+    partitions: int = 1
     fingerprints: bytes = field(default=b"", repr=False)
     arcs: frozenset[Arc] = field(default=frozenset(), repr=False)
     unused: tuple[Unused, ...] | None = None

@@ -5,7 +5,7 @@ from contextlib import suppress
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
-from raftproof.engine.behaviour import MAX_CACHED, Kinds, Run, Taken, kind_of
+from raftproof.engine.behaviour import MAX_CACHED, Execution, Kinds, Taken, kind_of
 from raftproof.engine.monitor import ARGUMENTS, Evaluator, Monitor
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
@@ -20,7 +20,7 @@ NEVER_TRUE = "the goal is true in no reachable state: is it misspelt?"
 
 def execute(semantics: Semantics, events: Sequence[Event]) -> list[Successor] | None:
     """Execute events until one raises; return None if one of them is not possible."""
-    run = Run(semantics)
+    run = Execution(semantics)
     executed: list[Successor] = []
     for event in events:
         taken = run.take(event)
@@ -85,7 +85,7 @@ class Shrinker:
 
     def violating(self, items: Sequence[Item]) -> list[Item] | None:
         """Execute items up to the violation; return the effective ones, None without violation."""
-        run, kinds = Run(self._semantics), Kinds(self._semantics)
+        run, kinds = Execution(self._semantics), Kinds(self._semantics)
         sent: dict[tuple[int, int], Envelope] = {}
         source: dict[Envelope, tuple[int, int]] = {}
         done: list[Item] = []
@@ -108,7 +108,7 @@ class Shrinker:
                 return done
         return None
 
-    def _take(self, run: Run, kinds: Kinds, sent: dict[tuple[int, int], Envelope], item: Item) -> Taken | None:
+    def _take(self, run: Execution, kinds: Kinds, sent: dict[tuple[int, int], Envelope], item: Item) -> Taken | None:
         """Take an event or a similar one; return None if it is impossible or raises unexpectedly."""
         for event in self._alike(run, kinds, sent, item):
             taken = run.take(event)
@@ -117,7 +117,9 @@ class Shrinker:
                 return taken
         return None
 
-    def _alike(self, run: Run, kinds: Kinds, sent: dict[tuple[int, int], Envelope], item: Item) -> Iterator[Event]:
+    def _alike(
+        self, run: Execution, kinds: Kinds, sent: dict[tuple[int, int], Envelope], item: Item
+    ) -> Iterator[Event]:
         event = item.event
         now = sent.get(item.source) if item.source else None
         if now is not None and now.to == event.pid:
@@ -129,7 +131,7 @@ class Shrinker:
             if inputs:
                 yield Event(event.pid, kinds.next(kind, inputs))
 
-    def _holds(self, run: Run) -> bool:
+    def _holds(self, run: Execution) -> bool:
         state = run.judged()
         for claim in self._states:
             claim.forget(MAX_CACHED)
@@ -179,7 +181,7 @@ def shrink(
 
 def saturate(semantics: Semantics, events: list[Event]) -> list[Event]:
     """Append all events that only send something new, until none is left."""
-    run = Run(semantics)
+    run = Execution(semantics)
     if any(run.take(event) is None for event in events):
         raise RuntimeError("a behaviour that was explored cannot be executed: this is a bug in the checker")
     events = list(events)

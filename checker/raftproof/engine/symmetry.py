@@ -18,11 +18,11 @@ REMEDY = (
     "but permute declares the processes interchangeable: give the system no permute, or explore with symmetry=False"
 )
 
-MAX_RENAMINGS = 1 << 16
-"""The tables store the number of a renaming in 16 bits."""
+MAX_PERMUTATIONS = 1 << 16
+"""The tables store the number of a permutation in 16 bits."""
 
 MAX_PROBES = 23
-"""Up to this many other renamings, those of four processes, each step is executed under all of them."""
+"""Up to this many other permutations, those of four processes, each step is executed under all of them."""
 
 
 class AsymmetryError(ModelError):
@@ -30,13 +30,13 @@ class AsymmetryError(ModelError):
 
 
 def compose(second: Permutation, first: Permutation) -> Permutation:
-    """Return the renaming that does `first`, then `second`."""
+    """Return the permutation that does `first`, then `second`."""
     return tuple(second[pid] for pid in first)
 
 
 @cache
 def inverse(permutation: Permutation) -> Permutation:
-    """Return the renaming that undoes this one."""
+    """Return the permutation that undoes this one."""
     return tuple(permutation.index(pid) for pid in range(len(permutation)))
 
 
@@ -49,31 +49,31 @@ def groups_of(system: System) -> list[list[int]]:
 
 
 def generators(system: System) -> Iterator[Permutation]:
-    """Yield renamings from which all others can be composed: an exchange and a rotation in each group."""
+    """Yield permutations from which all others can be composed: an exchange and a rotation in each group."""
     for group in groups_of(system):
         for cycle in dict.fromkeys((tuple(group[:2]), tuple(group))) if len(group) > 1 else ():
             moved = dict(zip(cycle, (*cycle[1:], cycle[0]), strict=True))
             yield tuple(moved.get(pid, pid) for pid in range(len(system.processes)))
 
 
-def renamings(system: System) -> Iterator[Permutation]:
-    """Yield the renamings that exchange only pids with the same process object. Raises ModelError for too many."""
+def permutations_of(system: System) -> Iterator[Permutation]:
+    """Yield the permutations that exchange only pids with the same process object. Raises ModelError for too many."""
     groups = groups_of(system)
-    if (count := prod(factorial(len(group)) for group in groups)) > MAX_RENAMINGS:
+    if (count := prod(factorial(len(group)) for group in groups)) > MAX_PERMUTATIONS:
         raise ModelError(
-            f"the processes have {count:,} renamings, more than {MAX_RENAMINGS:,}: explore without symmetry"
+            f"the processes have {count:,} permutations, more than {MAX_PERMUTATIONS:,}: explore without symmetry"
         )
     for images in product(*map(permutations, groups)):
         yield tuple(to for _, to in sorted(zip(chain(*groups), chain(*images), strict=True)))
 
 
 class Symmetry:
-    """All renamings of a system's processes; only the identity if symmetry is not used.
+    """All permutations of a system's processes; only the identity if symmetry is not used.
 
     The identity is number 0 in `permutations`. Every step is executed again under `step_probes`: the numbers of all
-    other renamings of a small system, and of all exchanges of two processes in a larger one. With `tells_steps_apart`,
-    predicates over steps may depend on process names, so all renamings are used. After a search,
-    `raftproof.engine.audit.orbits` verifies the others.
+    other permutations of a small system, and of all exchanges of two processes in a larger one. With
+    `tells_steps_apart`, predicates over steps may depend on process names, so all permutations are used. After a
+    search, `raftproof.engine.audit.orbits` verifies the others.
     """
 
     def __init__(self, system: System, wanted: bool, tells_steps_apart: bool = False) -> None:
@@ -81,7 +81,7 @@ class Symmetry:
         identity = tuple(range(count))
         self._system = system
         self.is_used = wanted and system.permute is not None and len(set(map(id, system.processes))) < count
-        self.permutations = sorted(renamings(system)) if self.is_used else [identity]
+        self.permutations = sorted(permutations_of(system)) if self.is_used else [identity]
         self.number_of = {permutation: number for number, permutation in enumerate(self.permutations)}
         self._products: dict[int, list[int]] = {}
         everything = [*range(1, len(self.permutations))]
@@ -91,7 +91,7 @@ class Symmetry:
         self.generators = list(generators(system)) if self.is_used else []
 
     def products(self, first: int) -> list[int]:
-        """Return the numbers of the compositions of renaming `first` with each renaming after it."""
+        """Return the numbers of the compositions of permutation `first` with each permutation after it."""
         if first not in self._products:
             done = self.permutations[first]
             self._products[first] = [self.number_of[compose(second, done)] for second in self.permutations]
@@ -130,7 +130,7 @@ class Symmetry:
                 )
 
     def verify_initial(self, initial: GlobalState) -> None:
-        """Raise ModelError unless the initial state is the same under every renaming."""
+        """Raise ModelError unless the initial state is the same under every permutation."""
         if any(self.state(initial, self.permutations[number]) != initial for number in self.step_probes):
             self.refuse("the processes start differently")
 
@@ -139,7 +139,7 @@ class Symmetry:
         for permutation in [self.permutations[number] for number in self.step_probes]:
             renamed = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
             if renamed != {self.value(input, permutation) for input in inputs}:
-                self.refuse(f"process {pid} in {local!r} has other inputs than its renamings")
+                self.refuse(f"process {pid} in {local!r} has other inputs than its permutations")
 
     def refuse(self, text: str) -> NoReturn:
         """Raise ModelError: the processes are not interchangeable."""

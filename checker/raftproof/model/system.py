@@ -158,14 +158,14 @@ class System:
 
     `permute(value, permutation)` renames the pids in a state, input, message or ghost: pid i becomes permutation[i].
     Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
-    to renaming.
+    to permutation.
 
     `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
     the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
     cannot cause a wrong verdict. `permute` must rename summaries too.
 
     With `audit`, a complete exploration is followed by a search for mistakes in the model: it lists the inputs and
-    messages without an effect, and verifies `permute` under the renamings that the exploration did not try.
+    messages without an effect, and verifies `permute` under the permutations that the exploration did not try.
     """
 
     processes: Sequence[Process]

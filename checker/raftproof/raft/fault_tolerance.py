@@ -269,7 +269,7 @@ class FailureRow:
     """Results for one cluster size.
 
     - `states`: states kept while exploring the run.
-    - `combinations`: reachable combinations of server states, up to renaming.
+    - `combinations`: reachable combinations of server states, up to permutation.
     - `hopeless`: states visited after failures in search of a new write that cannot be committed.
     """
 

@@ -1,6 +1,6 @@
-"""Cells of a check of Raft: each fixes the terms of the client entries, then of the crashes, then of the changes.
+"""Partitions of a check of Raft: each fixes the terms of the client entries, then of the crashes, then of the changes.
 
-No cell names a server, so symmetry is kept. An event that never happens fits every cell.
+No partition names a server, so symmetry is kept. An event that never happens fits every partition.
 """
 
 from contextlib import suppress
@@ -10,7 +10,7 @@ from itertools import groupby, product
 from typing import Any
 
 from raftproof.engine import Mode, Result, check
-from raftproof.engine.partitions import Cell
+from raftproof.engine.partitions import Partition
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.errors import UsageError
 from raftproof.model import FORBID, NoticingScenario, Step, System, Value
@@ -25,11 +25,11 @@ COUNTS = ("requests", "crashes", "changes")
 """The events by whose terms a check is divided, in this order."""
 
 MAX_PARTS = 27
-"""Cells that one division makes, unless a single event has more possible terms."""
+"""Partitions that one division makes, unless a single event has more possible terms."""
 
 
 def events_of(bounds: Bounds) -> list[tuple[str, int]]:
-    """Return the events of a cell: each has its count, and the number of such events before it."""
+    """Return the events of a partition: each has its count, and the number of such events before it."""
     return [(count, earlier) for count in COUNTS for earlier in range(getattr(bounds, LIMITED_BY[count]))]
 
 
@@ -37,11 +37,11 @@ def terms_of(count: str, bounds: Bounds) -> range:
     return range(0 if count == "crashes" else 1, bounds.terms + 1)
 
 
-class CellObserver(NoticingScenario):
-    """Forbids the events of other cells. It has the same ghosts as the undivided check."""
+class PartitionObserver(NoticingScenario):
+    """Forbids the events of other partitions. It has the same ghosts as the undivided check."""
 
-    def __init__(self, bounds: Bounds, cell: Cell) -> None:
-        self._observer, self._terms = Observer(bounds), dict(zip(events_of(bounds), cell, strict=False))
+    def __init__(self, bounds: Bounds, partition: Partition) -> None:
+        self._observer, self._terms = Observer(bounds), dict(zip(events_of(bounds), partition, strict=False))
         self._counts = {count: terms_of(count, bounds) for count, _ in self._terms}
         self.initial = self._observer.initial
 
@@ -49,7 +49,7 @@ class CellObserver(NoticingScenario):
         if (noticed := self._observer.notice(pid, before, input, step)) is None:
             return None
         for count, terms in self._counts.items():
-            if getattr(noticed, count):  # broken rules may reach any term, and it must belong to a cell
+            if getattr(noticed, count):  # broken rules may reach any term, and it must belong to a partition
                 return noticed, count, max(terms[0], min(before.server.current_term, terms[-1]))
         return noticed, "", 0
 
@@ -65,7 +65,7 @@ class CellObserver(NoticingScenario):
 
 @dataclass(frozen=True)
 class RaftCheck:
-    """A check as plain values: a `Divisible`. `variant` and `properties` are names, `code` is from `code_of`."""
+    """A check as plain values: a `Partitionable`. `variant` and `properties` are names, `code` is from `code_of`."""
 
     bounds: Bounds
     variant: str | None
@@ -74,9 +74,9 @@ class RaftCheck:
     symmetry: bool
     code: str
 
-    def parts(self, cell: Cell) -> list[Cell]:
-        rest = [count for count, _ in events_of(self.bounds)[len(cell) :]]
-        parts = [cell]
+    def parts(self, partition: Partition) -> list[Partition]:
+        rest = [count for count, _ in events_of(self.bounds)[len(partition) :]]
+        parts = [partition]
         for count in rest:
             terms = terms_of(count, self.bounds)
             if len(parts) > 1 and (count != rest[0] or len(parts) * len(terms) > MAX_PARTS):
@@ -84,16 +84,16 @@ class RaftCheck:
             parts = [(*part, term) for part, term in product(parts, terms)]
         return parts if len(parts) > 1 else []
 
-    def name(self, cell: Cell) -> str:
-        kinds = groupby(zip(events_of(self.bounds), cell, strict=False), key=lambda pair: LIMITED_BY[pair[0][0]])
+    def name(self, partition: Partition) -> str:
+        kinds = groupby(zip(events_of(self.bounds), partition, strict=False), key=lambda pair: LIMITED_BY[pair[0][0]])
         return "; ".join(f"{kind} in terms {', '.join(str(t) for _, t in terms)}" for kind, terms in kinds) or "all"
 
-    def system(self, cell: Cell) -> System:
+    def system(self, partition: Partition) -> System:
         # Unlike Raft, own rules may be asymmetric in a way that only the audit reveals.
         whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=self.variant is not None)
-        return replace(whole, scenario=CellObserver(self.bounds, cell)) if cell else whole
+        return replace(whole, scenario=PartitionObserver(self.bounds, partition)) if partition else whole
 
-    def check(self, cell: Cell, **options: Any) -> Result:
+    def check(self, partition: Partition, **options: Any) -> Result:
         if self.code != code_of(self.variant):
             raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         variant = variant_named(self.variant)
@@ -102,6 +102,6 @@ class RaftCheck:
         trace_arcs = partial(arcs_of, self.bounds, variant)
         options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
         with suppress(AsymmetryError):  # own rules may treat the servers differently
-            return check(self.system(cell), chosen, symmetry=self.symmetry, **options)
+            return check(self.system(partition), chosen, symmetry=self.symmetry, **options)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared
-        return check(self.system(cell), chosen, symmetry=False, **options)
+        return check(self.system(partition), chosen, symmetry=False, **options)

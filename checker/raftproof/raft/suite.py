@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from raftproof.budget import Budget, Limits, default_memory
 from raftproof.engine import Mode, Result
-from raftproof.engine.partitions import MIN_CELL_BYTES, lacks_time
+from raftproof.engine.partitions import MIN_PARTITION_BYTES, lacks_time
 from raftproof.model import Kind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
@@ -214,7 +214,7 @@ def run_suite(
     width = min(tasks.width, len(suite))
     if tasks.shares_memory:
         memory = limits.max_memory or default_memory()
-        width = max(1, min(width, memory // MIN_CELL_BYTES))
+        width = max(1, min(width, memory // MIN_PARTITION_BYTES))
         limits = replace(limits, max_memory=memory // width)
     budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
     awaited = set(range(len(suite)))

@@ -15,7 +15,7 @@ SCHEMA = "raftproof/1"
 
 EXPLORATION_FIELDS: tuple[str, ...] = (
     "complete", "limit", "bounds", "mode", "symmetry", "loses_messages", "states", "transitions", "depth",
-    "local_states", "local_transitions", "local_tuples", "peak_memory", "stuck", "warning", "cells",
+    "local_states", "local_transitions", "local_tuples", "peak_memory", "stuck", "warning",
 )  # fmt: skip
 SIMULATION_FIELDS: tuple[str, ...] = (
     "limit", "bounds", "seed", "steps_per_walk", "walks", "ended_early", "steps", "changes", "peak_memory", "walk",
@@ -30,13 +30,16 @@ def result_document(
 
     `counterexample` replaces the generic form of the counterexample, for models that can read their inputs back.
     """
-    kind, fields, more = "check", EXPLORATION_FIELDS, {}
+    kind, fields = "check", EXPLORATION_FIELDS
+    more: dict[str, Any]
     if isinstance(result, Simulation):
         kind, fields = "simulation", SIMULATION_FIELDS
         figures = {name: figure._asdict() for name, figure in result.figures.items()}
         more = {"exhaustive": False, "steps_per_second": round(result.steps_per_second), "figures": figures}
-    elif result.unused is not None:
-        more = {"unused": [asdict(each) for each in result.unused]}
+    else:
+        more = {"cells": result.partitions}  # the key is older than the name "partition"
+        if result.unused is not None:
+            more["unused"] = [asdict(each) for each in result.unused]
     if counterexample is None and result.counterexample is not None:
         counterexample = counterexample_document(result.counterexample, labels)
     return {

@@ -54,11 +54,11 @@ def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
         yield f"  warning   {result.warning}"
     if bounds:
         yield f"  bounds    {bounds}"
-    if result.cells > 1:
-        yield f"  cells     {result.cells:,}; states and steps are sums, the memory is that of the largest"
+    if result.partitions > 1:
+        yield f"  divided   into {result.partitions:,} partitions; states and steps are sums, memory is the maximum"
     symmetry = ", symmetric ones once" if result.symmetry else ""
     yield f"  explored  {result.states:,} states ({result.mode} mode{symmetry}), {result.transitions:,} transitions,"
-    renamed = f"; {result.all_states:,} states with their renamings" if result.symmetry and result.all_states else ""
+    renamed = f"; {result.all_states:,} states with their permutations" if result.symmetry and result.all_states else ""
     combinations = "" if result.local_tuples is None else f"; {result.local_tuples:,} combinations of process states"
     yield f"            depth {result.depth}{renamed}{combinations}"
     if result.stuck:

@@ -40,8 +40,8 @@ def result(*arguments: str, folder: Path | None = None) -> Any:
     return json.loads(output, object_hook=without_measurements)
 
 
-@pytest.mark.thorough(but=["cells"])
-@pytest.mark.parametrize("option", ["--cells=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
+@pytest.mark.thorough(but=["partitions"])
+@pytest.mark.parametrize("option", ["--partitions=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
     divided, whole = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path), result(*CHECK)
@@ -57,7 +57,7 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
         text = f"from raftproof.raft.rules import variant_named\nRules = variant_named({name!r})"
         (tmp_path / "inner" / "chosen.py").write_text(text)
-        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cells", folder=tmp_path)["verdict"] == verdict
+        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=partitions", folder=tmp_path)["verdict"] == verdict
 
 
 def test_a_worker_refuses_other_code() -> None:
@@ -70,7 +70,7 @@ def test_a_worker_that_always_dies_has_no_result() -> None:
 
 @pytest.mark.thorough
 def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: Path) -> None:
-    check, random = [*CHECK, "--crashes=2", "--cells=18"], Random()
+    check, random = [*CHECK, "--crashes=2", "--partitions=18"], Random()
     for _ in range(5):
         with subprocess.Popen([*PROGRAM, *check, f"--checkpoint={tmp_path}"], stderr=subprocess.PIPE) as process:
             any(b": complete" in line for line in process.stderr)
@@ -100,7 +100,7 @@ def test_ray_changes_no_result(command: str) -> None:
 
 
 @pytest.mark.parametrize(
-    "option", ["--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--cells=0", "--checkpoint=/dev/null"]
+    "option", ["--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--partitions=0", "--checkpoint=/dev/null"]
 )
 def test_invalid_options(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([*CHECK, option]) == 2

@@ -262,7 +262,7 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 
 def test_a_symmetry_that_is_none_is_refused() -> None:
     system = System([Favourite(1)] * 3, permute=rename)
-    with pytest.raises(ModelError, match=r"other than its renamings.*symmetry=False"):
+    with pytest.raises(ModelError, match=r"other than its permutations.*symmetry=False"):
         check(system, [])
     assert check(system, [], symmetry=False).verdict == "holds"
 

@@ -105,7 +105,7 @@ def test_without_symmetry_it_is_the_obvious_graph(system: System) -> None:
     assert edges == obvious_edges(system)
 
 
-def renamings(system: System, state: GlobalState) -> Iterator[GlobalState]:
+def orbit_of(system: System, state: GlobalState) -> Iterator[GlobalState]:
     """Yield a state of a table system under all names, the own ones first."""
     for names in permutations(range(len(state.processes))):
         processes = {names[local.pid]: tables.permute(local, names) for local in state.processes}  # type: ignore[attr-defined]
@@ -126,7 +126,7 @@ def test_with_symmetry_it_is_the_quotient(system: System) -> None:
     if graph is None:
         return
     semantics, states = Semantics(system), dict(graph.nodes(data="state"))
-    orbits = {node: set(renamings(system, state)) for node, state in states.items()}
+    orbits = {node: set(orbit_of(system, state)) for node, state in states.items()}
     assert len(set().union(*orbits.values())) == sum(map(len, orbits.values())) == graph.graph["all_states"]
     found = {0}
     for source, target, _, event in sorted(graph.edges(keys=True, data="event"), key=lambda edge: edge[2]):
@@ -146,7 +146,7 @@ def test_violating_states_are_marked(system: System, properties: list[Property],
         return
     claims = [claim for claim in properties if claim.kind is Kind.ALWAYS and claim.over != "step"]
     for _, known in graph.nodes(data=True):
-        alike = list(renamings(system, known["state"])) if symmetry else [known["state"]]
+        alike = list(orbit_of(system, known["state"])) if symmetry else [known["state"]]
         assert known["violates"] == tuple(
             claim.name
             for claim in claims
@@ -155,7 +155,7 @@ def test_violating_states_are_marked(system: System, properties: list[Property],
 
 
 @pytest.mark.parametrize(("symmetry", "violating"), [(True, [1, 2]), (False, [2, 3])])
-def test_a_state_is_marked_for_its_renamings_too(symmetry: bool, violating: list[int]) -> None:
+def test_a_state_is_marked_for_its_permutations_too(symmetry: bool, violating: list[int]) -> None:
     """With symmetry only the first process is seen to move first, and the claim is about the last."""
     process = tables.TableProcess({(0, "i0"): tables.Row(1, ())}, 2)
     claim = always("the last never moves", lambda states, ghost: states[-1].at == 0, over="cluster")
@@ -252,7 +252,7 @@ def test_a_permute_that_is_no_symmetry_is_refused() -> None:
         return (names[value[0]], value[1]) if isinstance(value, tuple) else value
 
     system = System([Twice(2)] * 2, permute=permute)
-    with pytest.raises(ModelError, match=r"a state has more transitions than its renamings.*symmetry=False"):
+    with pytest.raises(ModelError, match=r"a state has more transitions than its permutations.*symmetry=False"):
         state_graph(system)
     assert state_graph(system, symmetry=False).number_of_edges() == 2 * 3
 

@@ -1,4 +1,4 @@
-"""A search in cells has the result of the undivided one, for any memory, interruption and damaged checkpoint."""
+"""A search in partitions has the result of the undivided one, for any memory, interruption and damaged checkpoint."""
 
 import errno
 from collections.abc import Callable
@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from raftproof import FORBID, Property, Result, Step, System, check
 from raftproof.budget import Limits
 from raftproof.engine.covering.search import CoveringSearch
-from raftproof.engine.partitions import Cell, Division
+from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.engine.protocol import SearchOptions
 from raftproof.raft import MUTANTS, Bounds, raft_properties
 from raftproof.raft.partitions import RaftCheck
@@ -32,18 +32,18 @@ def summary(result: Result) -> tuple[Any, ...]:
 
 
 class ParityBudget(tables.NoticingBudget):
-    """A cell fixes whether each use of the input i0 is in an even state."""
+    """A partition fixes whether each use of the input i0 is in an even state."""
 
-    def __init__(self, cell: Cell) -> None:
+    def __init__(self, partition: Partition) -> None:
         super().__init__(2, 2)
-        self.cell = cell
+        self.partition = partition
 
     def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
         noticed = super().notice(pid, before, input, step)
         return noticed and (noticed, before.at % 2)
 
     def update(self, ghost: Any, notice: Any) -> Any:
-        is_other = notice[0][0] == "used" and self.cell[ghost[0] : ghost[0] + 1] == (1 - notice[1],)
+        is_other = notice[0][0] == "used" and self.partition[ghost[0] : ghost[0] + 1] == (1 - notice[1],)
         return FORBID if is_other else super().update(ghost, notice[0])
 
 
@@ -54,11 +54,11 @@ class RandomCheck:
     mode: Any
     name = str
 
-    def parts(self, cell: Cell) -> list[Cell]:
-        return [(*cell, parity) for parity in (0, 1) if len(cell) < 2]
+    def parts(self, partition: Partition) -> list[Partition]:
+        return [(*partition, parity) for parity in (0, 1) if len(partition) < 2]
 
-    def check(self, cell: Cell, **options: Any) -> Result:
-        return check(replace(self.system, scenario=ParityBudget(cell)), self.properties, mode=self.mode, **options)
+    def check(self, partition: Partition, **options: Any) -> Result:
+        return check(replace(self.system, scenario=ParityBudget(partition)), self.properties, mode=self.mode, **options)
 
 
 @dataclass
@@ -67,20 +67,20 @@ class FaultyTasks(Tasks):
 
     fault: Callable[[Any], str | None] = lambda _: None
     width: int = 2
-    explored: list[Cell] = field(default_factory=list)
+    explored: list[Partition] = field(default_factory=list)
 
     def completed(self, function: Any, items: Any, width: int) -> Any:
         for task in items:
             limit, result = self.fault(task), function(task)
-            self.explored.append(task.cell)
+            self.explored.append(task.partition)
             stopped = replace(
                 result, verdict="inconclusive", complete=False, limit=limit, counterexample=None, states=9
             )
             yield task, None if limit == "lost" else stopped if limit else result
 
 
-def too_large(*cells: Cell) -> FaultyTasks:
-    return FaultyTasks(lambda task: "max_memory" if task.cell in cells else None)
+def too_large(*partitions: Partition) -> FaultyTasks:
+    return FaultyTasks(lambda task: "max_memory" if task.partition in partitions else None)
 
 
 @settings(max_examples=cases(300))
@@ -89,9 +89,9 @@ def test_random_systems(system: System, properties: list[Property], mode: str) -
     problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "exact" else 3]), properties, mode)
     system.processes[0].processes = len(problem.system.processes)
     whole = problem.check(())
-    assert summary(Division(problem, Tasks(), Limits()).run(4)) == summary(whole)
+    assert summary(PartitionedCheck(problem, Tasks(), Limits()).run(4)) == summary(whole)
     compared = 1 if mode == "covering" and whole.counterexample else None  # it does not promise the shortest
-    assert summary(Division(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
+    assert summary(PartitionedCheck(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
 
 
 def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "covering") -> RaftCheck:
@@ -109,14 +109,14 @@ BOUNDS = {
 
 @pytest.mark.thorough(but=["crashes"])
 @pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
-def test_the_cells_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None:
-    def combinations(cell: Cell) -> set[Any]:
-        search = CoveringSearch(problem.system(cell), [], SearchOptions(symmetry=False))
+def test_the_partitions_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None:
+    def combinations(partition: Partition) -> set[Any]:
+        search = CoveringSearch(problem.system(partition), [], SearchOptions(symmetry=False))
         search.run()
         return set(search.configurations())
 
     problem, tasks = check_of(bounds), FaultyTasks()
-    assert summary(Division(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
+    assert summary(PartitionedCheck(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
     whole, parts = combinations(()), list(map(combinations, tasks.explored))
     assert set().union(*parts) == whole
     assert max(map(len, parts)) < len(whole)
@@ -128,27 +128,29 @@ def test_the_cells_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None
 def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
     bounds = replace(MUTANTS[name].bounds, crashes=1)
     problem = replace(check_of(bounds, name, mode), properties=(MUTANTS[name].violates,))
-    assert summary(Division(problem, too_large(()), MEMORY).run()) == summary(problem.check(()))
+    assert summary(PartitionedCheck(problem, too_large(()), MEMORY).run()) == summary(problem.check(()))
 
 
 SMALL = check_of(Bounds(servers=1, entries=1, crashes=1))
 
 
 @pytest.mark.parametrize("limit", ["max_states=1", "max_memory", "lost"])
-def test_one_unfinished_cell_is_no_holds(limit: str) -> None:
-    result = Division(SMALL, FaultyTasks(lambda task: limit if task.cell == (2, 1) else None), MEMORY).run(6)
+def test_one_unfinished_partition_is_no_holds(limit: str) -> None:
+    result = PartitionedCheck(SMALL, FaultyTasks(lambda task: limit if task.partition == (2, 1) else None), MEMORY).run(
+        6
+    )
     assert (result.verdict, result.complete, result.properties[0].verdict) == ("inconclusive", False, "inconclusive")
 
 
-def test_a_cell_that_cannot_be_divided_gets_all_memory() -> None:
+def test_a_partition_that_cannot_be_divided_gets_all_memory() -> None:
     tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else "max_memory")
-    assert Division(SMALL, tasks, MEMORY).run(2).complete
+    assert PartitionedCheck(SMALL, tasks, MEMORY).run(2).complete
 
 
 def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def explored_again(problem: RaftCheck = SMALL) -> int:
         tasks = FaultyTasks()
-        assert summary(Division(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.check(()))
+        assert summary(PartitionedCheck(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.check(()))
         return len(tasks.explored)
 
     def full(*_: Any) -> None:
@@ -156,13 +158,13 @@ def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, mon
 
     def fault(task: Any) -> None:
         monkeypatch.undo()
-        if task.cell == (1, 0):
+        if task.partition == (1, 0):
             monkeypatch.setattr("os.fsync", full)
-        if task.cell == (1, 2):
+        if task.partition == (1, 2):
             raise KeyboardInterrupt
 
     notes: list[str] = []
-    result = Division(SMALL, FaultyTasks(fault), MEMORY, tmp_path, notes.append).run(6)
+    result = PartitionedCheck(SMALL, FaultyTasks(fault), MEMORY, tmp_path, notes.append).run(6)
     assert (result.verdict, result.limit, "No space left" in notes[0]) == ("inconclusive", "interrupted", True)
     assert [explored_again(), explored_again()] == [4, 0]
     cut, copied, other, *_ = tmp_path.iterdir()

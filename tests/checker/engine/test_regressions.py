@@ -122,7 +122,7 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 2
-    # Only one process ever moves, so no renaming of its second step is ever executed itself.
+    # Only one process ever moves, so no permutation of its second step is ever executed itself.
     system = System([Counter()] * processes, scenario=OnlyOne(), permute=rename_names)
     claim = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
     assert check(system, [claim]).verdict == "violated"
@@ -133,7 +133,7 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
 @pytest.mark.parametrize("processes", [3, 4, 5, 6])
 def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
     for odd in range(processes):
-        with pytest.raises(ModelError, match="other than its renamings"):
+        with pytest.raises(ModelError, match="other than its permutations"):
             check(System([Counter(odd)] * processes, permute=rename_names), [])
 
 

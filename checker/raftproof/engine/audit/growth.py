@@ -4,7 +4,7 @@ from collections.abc import Callable
 from itertools import islice
 
 from raftproof.budget import LimitError, Limits
-from raftproof.engine.behaviour import Run
+from raftproof.engine.behaviour import Execution
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample
@@ -59,4 +59,4 @@ class GrowthDetector:
             if sizes[end - length] < sizes[end] and states[end - length][::2] == states[end][::2]
         )
         repeated = ([*events[:end], *events[start:end] * (sizes[end] + 2)] for start, end in islice(loops, MAX_LOOPS))
-        return any(all(map(Run(self._semantics).take, each)) for each in repeated)
+        return any(all(map(Execution(self._semantics).take, each)) for each in repeated)

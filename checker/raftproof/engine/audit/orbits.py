@@ -1,8 +1,8 @@
-"""Verifies a symmetry under every renaming, where the search has only tried some of them.
+"""Verifies a symmetry under every permutation, where the search has only tried some of them.
 
-The *orbit* of a call is the set of its renamings. If each call of an orbit gives the renamed result under the
-generators, it does so under all renamings. This costs as many calls as the orbit has, often far fewer than there are
-renamings.
+The *orbit* of a call is the set of its permutations. If each call of an orbit gives the renamed result under the
+generators, it does so under all permutations. This costs as many calls as the orbit has, often far fewer than there are
+permutations.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -20,7 +20,7 @@ Call = tuple[Any, ...]
 def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers, guessed: Iterable[Call]) -> None:
     """Raise ModelError unless every renamed call has the renamed result.
 
-    `guessed` are the deliveries that covering mode has executed in advance, each under only one renaming.
+    `guessed` are the deliveries that covering mode has executed in advance, each under only one permutation.
     """
     orbits = Orbits(semantics, symmetry)
     if symmetry.probes_all:
@@ -32,7 +32,7 @@ def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers,
 
 
 class Orbits:
-    """Repeats calls of a model under all renamings. Its methods raise ModelError."""
+    """Repeats calls of a model under all permutations. Its methods raise ModelError."""
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry) -> None:
         self._system = semantics.system
@@ -44,7 +44,7 @@ class Orbits:
 
         for (pid, state), inputs, names, renamed in self._pairs(calls, inputs_of):
             if renamed != {self._symmetry.value(input, names) for input in inputs}:
-                self._symmetry.refuse(f"process {pid} in {state!r} has other inputs than its renamings")
+                self._symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
 
     def verify_steps(self, calls: Iterable[Call]) -> None:
         # The scenario is shown only one of the steps with a notice, so these must share their notice when renamed, too.
@@ -55,7 +55,7 @@ class Orbits:
             if isinstance(step, Exception):
                 continue
             if isinstance(renamed, Exception) or not self._symmetry.is_renamed(step, names, renamed):
-                self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its renamings")
+                self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
             if notices.setdefault((notice, names), renamed_notice) != renamed_notice:
                 self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")
 

@@ -174,7 +174,7 @@ class Effects:
         return is_witness or is_broken
 
     def _refuse(self, pid: int, before: Value, input: Deliver) -> NoReturn:
-        self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its renamings")
+        self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
 
     def _number(self, pid: int, before: Value, step: Step, notice: Value | None) -> int:
         """Return the number of an effect; identical state, sends and notice give the same number."""

@@ -28,7 +28,7 @@ from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample
 from raftproof.engine.semantics import Semantics, describe
 from raftproof.engine.simulation.scheduler import Faults
-from raftproof.engine.simulation.walks import Walk
+from raftproof.engine.simulation.walks import RandomWalk
 from raftproof.engine.symmetry import Symmetry, inverse
 from raftproof.engine.tables.columns import Column, Interner
 from raftproof.engine.tables.evaluator import PropertyEvaluator
@@ -48,10 +48,10 @@ MAX_WALKS, MAX_WALK_STEPS = 20_000, 100
 
 
 class Effect(NamedTuple):
-    """A step of the tables under a renaming, and the scenario's notice of the original step (-1: none)."""
+    """A step of the tables under a permutation, and the scenario's notice of the original step (-1: none)."""
 
     step: int
-    renaming: int
+    permutation: int
     notice: int
 
 
@@ -71,12 +71,14 @@ def require_small(items: Collection[int]) -> None:
 
 
 class Sets(Interner[Numbers]):
-    """Numbered sets of nodes, or of messages. `renamed_items` has the renamings of their items."""
+    """Numbered sets of nodes, or of messages. `renamed_items` has the permutations of their items."""
 
     def __init__(self, renamed_items: Column) -> None:
         super().__init__()
         self.union = cache(lambda one, other: self.of({*self.values[one], *self.values[other]}))
-        self.renamed = cache(lambda one, renaming: self.of(renamed_items.array[self.values[one], renaming].tolist()))
+        self.renamed = cache(
+            lambda one, permutation: self.of(renamed_items.array[self.values[one], permutation].tolist())
+        )
 
     def of(self, items: Collection[int]) -> int:
         require_small(items)
@@ -109,7 +111,7 @@ class LocalSearch:
             of_inputs, of_message = self._effects(node)
             for effect in set(filter(None, (*of_inputs, *map(of_message, messages)))) - taken:
                 taken.add(effect)
-                after = ghost if effect.notice < 0 else self._ghost_after(ghost, effect.notice, effect.renaming)
+                after = ghost if effect.notice < 0 else self._ghost_after(ghost, effect.notice, effect.permutation)
                 if after != FORBIDDEN:
                     target, sends = self._outcome(effect)
                     targets, sent = results[summary if target is None else self.summary_after(summary, target), after]
@@ -129,22 +131,22 @@ class LocalSearch:
     def _open(self, node: int) -> tuple[list[Effect], Callable[[int], Effect | None]]:
         """Return the effects of a node's inputs, and a function for those of messages.
 
-        The tables repeat each step under its renamings, so only the least renaming of a node is executed here.
+        The tables repeat each step under its permutations, so only the least permutation of a node is executed here.
         """
-        renaming = int(self._tables.renamed_nodes.array[node].argmin())
-        least = int(self._tables.renamed_nodes.array[node, renaming])
-        of_inputs = [self._effect(step, self.inverses[renaming]) for step in self._tables.input_steps(least)]
-        return of_inputs, cache(partial(self._deliver, least, renaming))
+        permutation = int(self._tables.renamed_nodes.array[node].argmin())
+        least = int(self._tables.renamed_nodes.array[node, permutation])
+        of_inputs = [self._effect(step, self.inverses[permutation]) for step in self._tables.input_steps(least)]
+        return of_inputs, cache(partial(self._deliver, least, permutation))
 
-    def _deliver(self, least: int, renaming: int, message: int) -> Effect | None:
-        _, sender, content = self._tables.messages.values[self._tables.renamed_messages.array[message, renaming]]
+    def _deliver(self, least: int, permutation: int, message: int) -> Effect | None:
+        _, sender, content = self._tables.messages.values[self._tables.renamed_messages.array[message, permutation]]
         step = self._tables.step(least, Deliver(sender, content))
-        return None if step == DISABLED else self._effect(step, self.inverses[renaming])
+        return None if step == DISABLED else self._effect(step, self.inverses[permutation])
 
-    def _effect(self, step: int, renaming: int) -> Effect:
+    def _effect(self, step: int, permutation: int) -> Effect:
         """Return the effect of a step. Without a notice, steps with the same outcome share one."""
         self._tick()
-        effect = Effect(step, renaming, int(self._tables.step_rows.array[step, NOTICE]))
+        effect = Effect(step, permutation, int(self._tables.step_rows.array[step, NOTICE]))
         return effect if effect.notice >= 0 else self._equal_effects.setdefault(self._take(effect), effect)
 
     def _take(self, effect: Effect) -> tuple[int | None, Numbers]:
@@ -152,13 +154,13 @@ class LocalSearch:
         tables = self._tables
         after, sends = tables.outcome(effect.step)
         stays = after == tables.befores.array[effect.step]
-        target = None if stays else int(tables.renamed_nodes.array[after, effect.renaming])
-        return target, tuple(tables.renamed_messages.array[sends, effect.renaming].tolist())
+        target = None if stays else int(tables.renamed_nodes.array[after, effect.permutation])
+        return target, tuple(tables.renamed_messages.array[sends, effect.permutation].tolist())
 
-    def _observe(self, ghost: int, notice: int, renaming: int) -> int:
+    def _observe(self, ghost: int, notice: int, permutation: int) -> int:
         renamed = self._tables.renamed_ghosts
-        after = self._tables.observed(int(renamed.array[ghost, self.inverses[renaming]]), notice)
-        return after if after == FORBIDDEN else int(renamed.array[after, renaming])
+        after = self._tables.observed(int(renamed.array[ghost, self.inverses[permutation]]), notice)
+        return after if after == FORBIDDEN else int(renamed.array[after, permutation])
 
     def _number_summary(self, before: int | None, node: int) -> int:
         tables = self._tables
@@ -221,7 +223,7 @@ class MergingSearch:
         ]
         self._merged: dict[Numbers, tuple[Numbers, Numbers]] = {}  # ghost and summaries -> nodes and inboxes
         self._grown: dict[Numbers, None] = {}  # keys of the states to expand, in order
-        self._least_names = cache(self._renamings_to_least)
+        self._least_names = cache(self._permutations_to_least)
 
     @property
     def states(self) -> int:
@@ -315,15 +317,15 @@ class MergingSearch:
                 self._merge(after, summaries_after, nodes_after, list(map(union, inboxes, sent)))
 
     def _merge(self, ghost: int, summaries: list[int], nodes: list[int], inboxes: list[int]) -> None:
-        """Add nodes and messages to the merged state that has the least renaming of a ghost and summaries."""
+        """Add nodes and messages to the merged state that has the least permutation of a ghost and summaries."""
         local, renamed = self._local, self._local.renamed_summaries.array.item
-        least, renamings = self._least_names(ghost)
-        key, renaming, pids = min(
-            [((least, *[renamed(summaries[p], r) for p in pids]), r, pids) for r, pids in renamings]
+        least, permutations = self._least_names(ghost)
+        key, permutation, pids = min(
+            [((least, *[renamed(summaries[p], r) for p in pids]), r, pids) for r, pids in permutations]
         )
-        if renaming:
-            nodes = [local.node_sets.renamed(nodes[pid], renaming) for pid in pids]
-            inboxes = [local.inboxes.renamed(inboxes[pid], renaming) for pid in pids]
+        if permutation:
+            nodes = [local.node_sets.renamed(nodes[pid], permutation) for pid in pids]
+            inboxes = [local.inboxes.renamed(inboxes[pid], permutation) for pid in pids]
         known, merged = self._merged.get(key), (tuple(nodes), tuple(inboxes))
         if known and merged != known:
             merged = (
@@ -333,8 +335,8 @@ class MergingSearch:
         if merged != known:
             self._merged[key], self._grown[key] = merged, None
 
-    def _renamings_to_least(self, ghost: int) -> tuple[int, list[tuple[int, Numbers]]]:
-        """Return the least renaming of a ghost, and the renamings that lead to it, each with its inverse."""
+    def _permutations_to_least(self, ghost: int) -> tuple[int, list[tuple[int, Numbers]]]:
+        """Return the least permutation of a ghost, and the permutations that lead to it, each with its inverse."""
         ghosts = self.tables.renamed_ghosts.array[ghost].tolist()
         least = min(ghosts)
         return least, [(r, inverse(names)) for r, names in enumerate(self.symmetry.permutations) if ghosts[r] == least]
@@ -353,7 +355,7 @@ class MergingSearch:
         semantics, found = Semantics(self.semantics.system, MAX_CACHED), self.monitor.witness_depth
         wanted = [p for p in self.monitor.properties if p.name in self._merged_monitor.witness_depth]
         for seed in range(min(MAX_WALKS, self.local_transitions + 1)):  # in a small system, covering mode is faster
-            walk = Walk(semantics, wanted, seed, Faults(), {})
+            walk = RandomWalk(semantics, wanted, seed, Faults(), {})
             while wanted and len(walk.events) < MAX_WALK_STEPS and not walk.is_at_its_end:
                 self._tick()
                 walk.step()

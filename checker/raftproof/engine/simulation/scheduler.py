@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from random import Random
 from typing import NamedTuple, TypeVar
 
-from raftproof.engine.behaviour import Kinds, Run, Taken
+from raftproof.engine.behaviour import Execution, Kinds, Taken
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import may_lose
 from raftproof.errors import UsageError
@@ -126,7 +126,7 @@ class MessagePool:
 class Scheduler:
     """Chooses the events of one walk."""
 
-    def __init__(self, system: System, run: Run, seed: int, faults: Faults, rates: Mapping[Value, float]) -> None:
+    def __init__(self, system: System, run: Execution, seed: int, faults: Faults, rates: Mapping[Value, float]) -> None:
         self._run = run
         self._rng = Rng(seed)
         self._profile = SwarmProfile(

@@ -9,7 +9,7 @@ from typing import Any, Literal, NamedTuple
 from raftproof.budget import Budget, Limits, Progress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
-from raftproof.engine.behaviour import MAX_CACHED, Run
+from raftproof.engine.behaviour import MAX_CACHED, Execution
 from raftproof.engine.monitor import Monitor, require_distinct_names
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics
@@ -175,7 +175,7 @@ def seed_of_walk(seed: int, number: int) -> int:
     return int.from_bytes(sha256(f"{seed}/{number}".encode()).digest()[:4], "big")
 
 
-class Walk:
+class RandomWalk:
     """One random walk."""
 
     def __init__(
@@ -187,7 +187,7 @@ class Walk:
         rates: Mapping[Value, float],
     ) -> None:
         self.seed = seed
-        self.run = Run(semantics)
+        self.run = Execution(semantics)
         self.monitor = Monitor(properties)
         self.events: list[Event] = []
         self.idle = 0
@@ -242,7 +242,7 @@ class Simulator:
         self._faults, self._rates, self._measure = faults, rates, measure
         self._met: Counter[str] = Counter()
         self._figures: dict[str, Figure] = {}
-        self._walk: Walk | None = None
+        self._walk: RandomWalk | None = None
         self._begun = self._steps = self._changes = self._ended_early = 0
         self.limit: str | None = None
         self.counterexample: Counterexample | None = None
@@ -251,7 +251,7 @@ class Simulator:
         """Walk until all is done, a property is violated, or time is up; record the first walk."""
         while self._begun < walks and self.limit is None:
             walk_seed = seed_of_walk(seed, self._begun)
-            self._walk = walk = Walk(self._semantics, self._properties, walk_seed, self._faults, self._rates)
+            self._walk = walk = RandomWalk(self._semantics, self._properties, walk_seed, self._faults, self._rates)
             walk.record = record if self._begun == 0 else None
             self._begun += 1
             try:
@@ -271,7 +271,7 @@ class Simulator:
         answers = remembered(self._semantics).first(max_calls)
         verify_deterministic(self._semantics, answers, self._variables)
 
-    def _go(self, walk: Walk, steps: int, to_come: int, budget: Budget) -> None:
+    def _go(self, walk: RandomWalk, steps: int, to_come: int, budget: Budget) -> None:
         while len(walk.events) < steps and walk.broken is None and not walk.is_at_its_end:
             if len(walk.events) % WATCH_EVERY == 0:
                 so_far = self._steps + len(walk.events)
@@ -281,7 +281,7 @@ class Simulator:
                 walk.monitor.forget(MAX_CACHED)
             walk.step()
 
-    def _count(self, walk: Walk) -> None:
+    def _count(self, walk: RandomWalk) -> None:
         self._steps += len(walk.events)
         self._changes += walk.changes
         self._ended_early += walk.is_at_its_end and walk.broken is None

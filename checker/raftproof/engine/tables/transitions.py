@@ -318,7 +318,7 @@ class Tables:
         renamed = self._execute(node, input, renaming)
         if isinstance(renamed.step, Exception) or not self.symmetry.is_renamed(step, names, renamed.step):
             first, state = self.nodes.values[node]
-            self.symmetry.refuse(f"process {first} in {state!r} does with {input!r} other than its renamings")
+            self.symmetry.refuse(f"process {first} in {state!r} does with {input!r} other than its permutations")
         return renamed
 
     def _add_step(self, node: int, named: list[Executed]) -> None:

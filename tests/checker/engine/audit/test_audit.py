@@ -167,7 +167,7 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
 
 @pytest.mark.parametrize("mode", ["covering", "exact", "merging"])
 @pytest.mark.parametrize("count", [5, 6])
-def test_every_renaming_of_many_processes_is_verified(count: int, mode: str) -> None:
+def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) -> None:
     symmetric = System([Follower(count, None)] * count, scenario=Observer(one_follows), permute=rename)
     assert not is_violated(mode, symmetric)
     for odd in [(1, 2), (2, 0), (3, 4), (4, 2)]:
@@ -193,7 +193,7 @@ def test_a_message_that_covering_mode_ignores_is_verified_too(odd: Any, monkeypa
             return Step(super().step(state, input).state, tuple(Send(pid, "hello") for pid in input[1:]))
 
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
-    with pytest.raises(ModelError, match="other than its renamings"):
+    with pytest.raises(ModelError, match="other than its permutations"):
         check(System([Greeter(3, None)] * 3, permute=rename), [], mode="covering")
 
 

@@ -16,13 +16,13 @@ from hypothesis import strategies as st
 from raftproof import Deliver, Network, Send, Step, System, always, recoverable, simulate, sometimes
 from raftproof.budget import Limits
 from raftproof.engine import Event, Faults, shrinking
-from raftproof.engine.behaviour import Run, kind_of
+from raftproof.engine.behaviour import Execution, kind_of
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import counterexample, execute, first_violation, shrink_behaviour
 from raftproof.engine.simulation.scheduler import Rng, Scheduler
-from raftproof.engine.simulation.walks import Walk, seed_of_walk
+from raftproof.engine.simulation.walks import RandomWalk, seed_of_walk
 from raftproof.errors import UsageError
 from raftproof.model import Property
 from tests.conftest import cases
@@ -33,8 +33,8 @@ NETWORKS = st.sampled_from(list(Network)).flatmap(tables.systems)
 SEEDS = st.integers(0, 2**32)
 
 
-def walk_of(system: System, seed: int, steps: int, properties: Any = (), faults: Faults | None = None) -> Walk:
-    walk = Walk(Semantics(system), properties, seed, faults or Faults(partitions=0.2), {})
+def walk_of(system: System, seed: int, steps: int, properties: Any = (), faults: Faults | None = None) -> RandomWalk:
+    walk = RandomWalk(Semantics(system), properties, seed, faults or Faults(partitions=0.2), {})
     while len(walk.events) < steps and walk.broken is None and not walk.is_at_its_end:
         walk.step()
     return walk
@@ -44,7 +44,7 @@ def walk_of(system: System, seed: int, steps: int, properties: Any = (), faults:
 @given(NETWORKS, SEEDS)
 def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int) -> None:
     """Executed as the explorers execute it, a walk goes through the same states."""
-    walk = Walk(Semantics(system), [], seed, Faults(partitions=0.2), {})
+    walk = RandomWalk(Semantics(system), [], seed, Faults(partitions=0.2), {})
     states = []
     while len(walk.events) < 40 and not walk.is_at_its_end:
         before = len(walk.events)
@@ -97,7 +97,7 @@ def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
 @given(NETWORKS, st.lists(st.tuples(st.integers(0, 99), st.booleans()), max_size=25))
 def test_a_run_takes_what_the_semantics_take(system: System, choices: list[tuple[int, bool]]) -> None:
     """In place or as plain values: the same events are possible and lead to the same states."""
-    semantics, run = Semantics(system), Run(Semantics(system))
+    semantics, run = Semantics(system), Execution(Semantics(system))
     state = semantics.initial()
     for choice, is_lost in choices:
         possible = [successor.event for successor in semantics.successors(state)]
@@ -139,9 +139,9 @@ def test_each_walk_can_be_repeated_alone() -> None:
 PRINT_A_WALK = """
 from raftproof.engine.simulation.scheduler import Faults
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.simulation.walks import Walk
+from raftproof.engine.simulation.walks import RandomWalk
 from raftproof.raft import Bounds, raft_system
-walk = Walk(Semantics(raft_system(Bounds(servers=5, terms=9, entries=9, crashes=9))), [], 5, Faults(), {})
+walk = RandomWalk(Semantics(raft_system(Bounds(servers=5, terms=9, entries=9, crashes=9))), [], 5, Faults(), {})
 for _ in range(400):
     walk.step()
 print(walk.events)
@@ -195,15 +195,15 @@ def chat(processes: int, network: Network = Network.DUPLICATING, lossy: bool = T
     return System([Chatter()] * processes, network, lossy)
 
 
-def deliveries(walk: Walk) -> list[Event]:
+def deliveries(walk: RandomWalk) -> list[Event]:
     return [event for event in walk.events if event.envelope is not None and not event.lost]
 
 
-def walks(system: System, faults: Faults) -> list[Walk]:
+def walks(system: System, faults: Faults) -> list[RandomWalk]:
     return [walk_of(system, seed, 1_000, faults=faults) for seed in range(cases(30, part=6))]
 
 
-def unheard(walk: Walk, processes: int) -> int:
+def unheard(walk: RandomWalk, processes: int) -> int:
     """Return how many messages never arrived."""
     said = sum(event.envelope is None for event in walk.events) * (processes - 1)
     return said - len({event.envelope for event in deliveries(walk)})
@@ -232,7 +232,7 @@ def test_on_other_networks_a_loss_is_an_event_and_nothing_is_repeated(network: N
 
 def test_nothing_crosses_a_partition() -> None:
     system = chat(4)
-    run = Run(Semantics(system))
+    run = Execution(Semantics(system))
     scheduler = Scheduler(system, run, 1, Faults(), {})
     scheduler._group, scheduler._until = [True, True, False, False], 500
     crossing = []
@@ -249,7 +249,7 @@ def test_nothing_crosses_a_partition() -> None:
 def test_partitions_come_and_go() -> None:
     spans = set()
     for seed in range(30):
-        run = Run(Semantics(chat(4)))
+        run = Execution(Semantics(chat(4)))
         scheduler = Scheduler(chat(4), run, seed, Faults(partitions=0.05), {})
         split = []
         for _ in range(600):
