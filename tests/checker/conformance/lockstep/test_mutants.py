@@ -4,6 +4,7 @@ from dataclasses import replace
 
 import pytest
 
+from adapters.faulty import FAULTS
 from raftproof.conformance.lockstep.api import LockstepOutcome, LockstepPlan, drive, judge_adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
