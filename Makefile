@@ -2,10 +2,13 @@
 # make test   install what the tests need, and run those that find each kind of bug once
 # make thorough   run all tests, with all their cases: real clusters, real etcd, other implementations
 # make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
-# make lint   ruff and mypy --strict
+# make coverage   make test, and write to build/coverage which lines ran
+# make lint   ruff, mypy --strict, and the rules for imports
 # make lint-pages   check the types of the scripts for the browser; needs Node.js
 # make bench  measure the explorers, also against Stateright if Rust is installed
 # make docs   build the documentation as a site, in site/
+# make wheel  build the wheel, install it without extras, and try it
+# make lock   choose the newest versions of the dependencies, in constraints.txt
 # make proto  generate the messages of the API from their .proto files
 
 PYTHON ?= python3
@@ -13,9 +16,9 @@ VENV := .venv
 BIN := $(VENV)/bin
 PYTEST := $(BIN)/python -m pytest --dist worksteal -n $$(( $$(getconf _NPROCESSORS_ONLN) + 1 ))
 # One process more than there are cores: some tests wait for servers.
-PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check
+PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt
 
-.PHONY: run install test thorough kubernetes lint lint-pages bench docs proto clean
+.PHONY: run install test thorough coverage kubernetes lint lint-pages bench docs wheel lock proto clean
 
 run: install
 	$(BIN)/raftproof check
@@ -29,6 +32,9 @@ thorough: $(VENV)/installed-dev
 	$(PIP) --editable '.[distributed]'
 	THOROUGH=1 KILLS=200 $(PYTEST)
 
+coverage: $(VENV)/installed-dev
+	$(PYTEST) --cov --cov-report=term --cov-report=html
+
 kubernetes: $(VENV)/installed-dev
 	$(BIN)/python -m tests.system.kubernetes
 
@@ -36,6 +42,7 @@ lint: $(VENV)/installed-dev
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+	$(BIN)/lint-imports
 
 lint-pages:
 	npx --yes --package typescript@5 tsc --noEmit --strict --checkJs --target esnext \
@@ -48,6 +55,19 @@ bench: $(VENV)/installed
 docs: $(VENV)/installed-docs
 	NO_MKDOCS_2_WARNING=1 $(BIN)/mkdocs build
 
+# Without constraints.txt: users get the newest dependencies.
+wheel:
+	rm -rf build/wheel
+	$(PYTHON) -m venv build/wheel
+	build/wheel/bin/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir build/wheel .
+	build/wheel/bin/pip install --quiet --disable-pip-version-check build/wheel/*.whl
+	build/wheel/bin/python -I tests/system/bare_wheel.py
+
+lock: | $(VENV)/python-is-new-enough
+	$(PIP) uv
+	$(BIN)/uv pip compile --quiet --upgrade --universal --python-version 3.11 --all-extras --no-annotate \
+		--custom-compile-command "make lock" --output-file constraints.txt pyproject.toml
+
 proto: $(VENV)/installed-dev
 	$(BIN)/python -m pytest -q tests/impl/etcd/proto/test_generated.py --rewrite
 
@@ -56,17 +76,17 @@ $(VENV)/python-is-new-enough:
 	$(PYTHON) -m venv $(VENV)
 	@touch $@
 
-$(VENV)/installed: pyproject.toml | $(VENV)/python-is-new-enough
+$(VENV)/installed: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 	$(PIP) --no-compile --editable '.[server,explorer]'
 	@touch $@
 
-$(VENV)/installed-dev: pyproject.toml | $(VENV)/python-is-new-enough
+$(VENV)/installed-dev: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 	$(PIP) --editable '.[test,dev]'
 	@touch $(VENV)/installed $@
 
-$(VENV)/installed-docs: pyproject.toml | $(VENV)/python-is-new-enough
+$(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 	$(PIP) --editable '.[server,explorer,docs]'
 	@touch $(VENV)/installed $@
 
 clean:
-	rm -rf $(VENV) build site .mypy_cache .pytest_cache .ruff_cache .hypothesis
+	rm -rf $(VENV) build site .mypy_cache .pytest_cache .ruff_cache .hypothesis .import_linter_cache .coverage

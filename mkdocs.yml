@@ -54,7 +54,7 @@ nav:
       - Step through a cluster: tutorials/explorer.md
       - Run a cluster: tutorials/run.md
       - Judge a history: tutorials/judge.md
-  - How to:
+  - Guides:
       - Model your protocol: guides/protocols.md
       - Simulate a large cluster: guides/simulate.md
       - Check larger bounds: guides/large.md
@@ -71,6 +71,7 @@ nav:
   - Reference:
       - Commands: reference/commands.md
       - What check checks: reference/suite.md
+      - Glossary: reference/glossary.md
       - Python API: reference/python.md
       - Histories: reference/histories.md
       - Traces: reference/traces.md
@@ -78,24 +79,24 @@ nav:
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md
       - Performance: reference/performance.md
-  - Explanation:
+  - Design:
       - Four behaviours to know: design/stories.md
       - Architecture: design/architecture.md
       - How exploration works: design/exploration.md
       - How the server works: design/server.md
       - The proof: design/proof.md
       - Claims: design/claims.md
-      - Judged implementations:
-          - Results: findings/README.md
-          - dragonboat: findings/dragonboat.md
-          - openraft: findings/openraft.md
-          - noraft: findings/noraft.md
-          - simple-raft: findings/simple-raft.md
-          - little_raft: findings/little-raft.md
-          - MicroRaft: findings/microraft.md
-          - jgroups-raft: findings/jgroups-raft.md
-          - SOFAJRaft: findings/sofa-jraft.md
-          - liferaft: findings/liferaft.md
-          - gaggle: findings/gaggle.md
-          - raftos: findings/raftos.md
       - Dependencies: design/dependencies.md
+  - Findings:
+      - Results: findings/README.md
+      - dragonboat: findings/dragonboat.md
+      - openraft: findings/openraft.md
+      - noraft: findings/noraft.md
+      - simple-raft: findings/simple-raft.md
+      - little_raft: findings/little-raft.md
+      - MicroRaft: findings/microraft.md
+      - jgroups-raft: findings/jgroups-raft.md
+      - SOFAJRaft: findings/sofa-jraft.md
+      - liferaft: findings/liferaft.md
+      - gaggle: findings/gaggle.md
+      - raftos: findings/raftos.md

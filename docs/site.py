@@ -1,5 +1,6 @@
 """Hooks of the site: help of the commands, the Python API, short names of tests."""
 
+import json
 import re
 import shlex
 from pathlib import Path
@@ -14,6 +15,16 @@ PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
 TEMPLATE = re.compile(r"\]\(\.\./\.\./(adapters/templates/[^)]+)\)")
 FRAME = '<iframe class="story" src="{0}" title="{0}"></iframe>\n<p><a href="{0}">Open it in the whole window</a></p>'
+WORKER_SHIM = "search/worker_from_disk.js"
+WORKER_FROM_TEXT = """if (location.protocol === "file:") {
+  const url = URL.createObjectURL(new Blob([%s], { type: "text/javascript" }));
+  window.Worker = class extends Worker { constructor() { super(url); } };
+}
+"""
+
+
+def on_config(config: Any) -> None:
+    config.extra["polyfills"] = [WORKER_SHIM]
 
 
 def on_files(files: Any, config: Any) -> None:
@@ -23,10 +34,23 @@ def on_files(files: Any, config: Any) -> None:
 
 
 def on_post_build(config: Any) -> None:
-    """Execute the commands of stories.md, which write the embedded pages."""
+    """Execute the commands of stories.md, which write the embedded pages, and prepare the search."""
+    write_offline_search(Path(config.site_dir))
     for command, name in STORY.findall(Path(config.docs_dir, "design/stories.md").read_text(encoding="utf-8")):
         if main([*shlex.split(command.replace("\\\n", "")), str(Path(config.site_dir, "design", name))]):
             raise RuntimeError(f"cannot write {name}")
+
+
+def write_offline_search(site: Path) -> None:
+    """Let the search work in pages that are opened from disk.
+
+    There, browsers refuse to fetch the index and to load a worker from a file; but they run scripts. The theme's own
+    plugin for this loads a script from the internet.
+    """
+    index = (site / "search/search_index.json").read_text(encoding="utf-8")
+    (site / "search/search_index.js").write_text(f"var __index = {index}", encoding="utf-8")
+    [worker] = site.glob("assets/javascripts/workers/search.*.min.js")
+    (site / WORKER_SHIM).write_text(WORKER_FROM_TEXT % json.dumps(worker.read_text(encoding="utf-8")), encoding="utf-8")
 
 
 def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:

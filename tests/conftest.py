@@ -1,4 +1,6 @@
 import os
+import re
+from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -22,6 +24,9 @@ collect_ignore = [] if THOROUGH else ["system/abuse", "system/differential", "sy
 
 # Most systems of the tests are so small that they would never reach the machine code.
 os.environ.setdefault("RAFTPROOF_KERNELS", "compiled")
+
+ALLOWED_SKIPS = os.environ.get("ALLOWED_SKIPS")
+"""If set, a regular expression: a test that is skipped for any other reason fails. CI must not lose tests unnoticed."""
 
 PATHS_GIVEN = "RAFTPROOF_TEST_PATHS_GIVEN"
 
@@ -48,6 +53,25 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     if not THOROUGH and PATHS_GIVEN not in os.environ:
         config.hook.pytest_deselected(items=[item for item in items if waits_for_thorough(item)])
         items[:] = [item for item in items if not waits_for_thorough(item)]
+
+
+def failed_unless_allowed(report: pytest.TestReport | pytest.CollectReport) -> pytest.TestReport | pytest.CollectReport:
+    if ALLOWED_SKIPS is not None and report.skipped and isinstance(report.longrepr, tuple):
+        _, _, reason = report.longrepr
+        if not re.search(ALLOWED_SKIPS, reason):
+            report.outcome = "failed"
+            report.longrepr = f"{reason} (ALLOWED_SKIPS does not allow this)"
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, object]:
+    return failed_unless_allowed((yield))
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report() -> Generator[None, pytest.CollectReport, object]:
+    return failed_unless_allowed((yield))
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -30,7 +30,7 @@ EACH = 50
 
 Class = Literal["impossible", "legal", "begins late", "undetermined"]
 
-pytestmark = pytest.mark.skipif(not EXAMPLE.exists(), reason=f"the example of etcd's raft is not there: {EXAMPLE.name}")
+pytestmark = pytest.mark.skipif(not EXAMPLE.exists(), reason="the example of etcd's raft is not at ../shared/data")
 
 
 @cache

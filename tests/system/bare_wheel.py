@@ -1,0 +1,47 @@
+"""Try the installed wheel, without extras and without the sources: `make wheel` runs this script.
+
+It finds data files that the wheel lacks, and dependencies that only the tests install.
+"""
+
+import shlex
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import raftproof
+
+ROOT = Path(__file__).resolve().parents[2]
+PROGRAM = Path(sys.executable).with_name("raftproof")
+
+COMMANDS = [
+    # arguments, exit code, a part of the output
+    ("-h", 0, "check"),
+    ("check --servers 2 --terms 1", 0, "HOLDS"),
+    ("check --servers 2 --terms 1 --mutant half-rounded-down --save found", 1, "VIOLATED"),
+    ("prove", 0, "PROVED"),
+    ("spec", 0, "BecomeLeader"),
+    ("judge history {data}/histories/stale-read.log --picture history.html", 1, "REJECT"),
+    ("judge trace {data}/traces/cases/20-base.jsonl", 0, "ACCEPT"),
+    ("judge lockstep --rules raftimpl.core.raft:Raft --steps 300 --seed 1", 0, "ACCEPT"),
+    ("serve", 2, "[server]"),
+    ("explorer --no-browser", 2, "[explorer]"),
+]
+
+
+def main() -> None:
+    assert "site-packages" in Path(raftproof.__file__).parts, raftproof.__file__
+    for name in raftproof.__all__:
+        getattr(raftproof, name)
+    with tempfile.TemporaryDirectory() as folder:
+        for arguments, code, expected in COMMANDS:
+            words = [word.format(data=ROOT / "tests/data") for word in shlex.split(arguments)]
+            done = subprocess.run([PROGRAM, *words], cwd=folder, capture_output=True, text=True, check=False)
+            output = done.stdout + done.stderr
+            if done.returncode != code or expected not in output:
+                sys.exit(f"raftproof {arguments}: expected {code} and {expected!r}, got {done.returncode}:\n{output}")
+            print(f"ok  raftproof {arguments}")
+
+
+if __name__ == "__main__":
+    main()
