@@ -29,7 +29,7 @@ test: $(VENV)/installed-dev
 	$(PYTEST)
 
 thorough: $(VENV)/installed-dev
-	$(PIP) --editable '.[distributed]'
+	$(PIP) --editable '.[distributed,docs]'
 	THOROUGH=1 KILLS=200 $(PYTEST)
 
 coverage: $(VENV)/installed-dev

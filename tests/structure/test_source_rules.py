@@ -1,4 +1,4 @@
-"""The house rules, enforced from the source."""
+"""Rules for the source code: purity, size and documentation. The rules for imports are in .importlinter."""
 
 import ast
 import importlib
@@ -81,12 +81,6 @@ def imported_modules(tree: ast.Module) -> Iterator[str]:
             yield str(node.module)
 
 
-def test_the_core_does_not_know_what_is_around_it() -> None:
-    for module, path in PURE_MODULES.items():
-        for imported in imported_modules(parsed(path)):
-            assert not any(is_within(imported, around) for around in AROUND_THE_CORE), f"{module} imports {imported}"
-
-
 def test_the_store_depends_on_its_requests_alone() -> None:
     """No clock, no randomness, no I/O: every server that applies the same requests has the same store."""
     for module, _, tree in sources("raftimpl"):
@@ -113,10 +107,6 @@ def test_the_engines_do_not_know_raft(package: str) -> None:
             text = path.read_text(encoding="utf-8").lower().replace("raftproof", "").replace("knows raft", "")
             words = ["raft", "leader", "follower", "election", "appendentries", "requestvote"]
             assert not [word for word in words if word in text], module
-
-
-def is_constant(name: str) -> bool:
-    return name.strip("_").isupper() or name.startswith("__")
 
 
 @pytest.mark.parametrize("module", PURE_MODULES)
