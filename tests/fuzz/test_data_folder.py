@@ -3,7 +3,7 @@
 from pathlib import Path
 
 from raftimpl.core.types import Entry, Persist, Snapshot
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Folder
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.snapshots import Snapshots

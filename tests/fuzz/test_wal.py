@@ -5,7 +5,7 @@ from functools import partial
 from random import Random
 
 from raftimpl.core.types import DurableState
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.wal import (
     RECORD_HEADER_BYTES,

@@ -11,8 +11,9 @@ from hypothesis import strategies as st
 from raftproof.prove.safety.executions import ActionStep, GuardError, Run, usual_operation
 from raftproof.prove.safety.finite import state_claims
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Concrete, Entry, Members, cluster
+from raftspec.logic.evaluator import Concrete
 from raftspec.proof import RAFT
+from raftspec.universe import Entry, Members, cluster
 from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
 from tests.checker.prove.safety.controls.counterexamples import (
     counterexample,

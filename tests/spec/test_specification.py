@@ -25,7 +25,6 @@ from raftspec.logic import (
     implies,
     operands_of,
 )
-from raftspec.logic.evaluator import cluster
 from raftspec.proof import RAFT
 from raftspec.quorum import majority
 from raftspec.raft import (
@@ -45,6 +44,7 @@ from raftspec.raft import (
     vote,
     voted,
 )
+from raftspec.universe import cluster
 from tests.checker.prove.safety.controls.changing import (
     with_assignments,
     with_guard,

@@ -15,7 +15,7 @@ from rich.console import Console
 from rich.live import Live
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import IDENTITY, Owner
 from raftimpl.server.storage.files import Files
 from raftproof.cli import options as o

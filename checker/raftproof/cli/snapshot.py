@@ -31,7 +31,7 @@ def status(file: FileArgument, json: JsonOption = None) -> int:
     Exit codes: 0 valid, 2 invalid or unreadable file.
     """
     require_writable(json)
-    (backups,) = server_modules("storage.backups")
+    (backups,) = server_modules("backups")
     with opened(file) as backup:
         store, size = backups.read_backup(backup), backup.seek(0, os.SEEK_END)
     checksum, keys = store.hash(), len(store.to_snapshot().keys)
@@ -81,7 +81,7 @@ def restore(
     }
     if mark_compacted != (bump_revision > 0):
         raise UsageError("--bump-revision and --mark-compacted must be given together")
-    configuration, backups = server_modules("config.options", "storage.backups")
+    configuration, backups = server_modules("config.options", "backups")
     with opened(file) as backup:
         options = configuration.options_of({key: value for key, value in given.items() if value is not None}, "options")
         store, members = backups.restore(backup, options, skip_hash_check, bump_revision)

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from raftproof.model import Network
-from raftspec.logic.evaluator import Members
+from raftspec.universe import Members
 
 FORMAT = "raftproof/trace/1"
 

@@ -198,6 +198,8 @@ class RefusesUnknownMembers(TcpTransport):
 class ObeysUncommittedRemoval(TcpTransport):
     """A server refuses a member as soon as its log has the removal, committed or not."""
 
+    node: Node
+
     def _expected_sender(self, handshake: Handshake) -> Member:
         removed = self.node.raft.configuration(self.node.state).removed
         if handshake.sender in removed:

@@ -22,7 +22,7 @@ from raftimpl.server import bootstrap
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.compactor import compact_regularly
 from raftimpl.server.config.options import ConfigurationError, ServerConfiguration, Url, members_of
-from raftimpl.server.interfaces import DiskError, RemovedError
+from raftimpl.server.errors import DiskError, RemovedError
 from raftimpl.server.logs import configure, logger
 from raftimpl.server.node.node import Node
 from raftimpl.server.node.recorder import Recorder, open_recorder

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from raftimpl.server.interfaces import DiskError, RemovedError
+from raftimpl.server.errors import DiskError, RemovedError
 from raftimpl.server.storage.commit_file import encode_index
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.snapshots import Snapshots

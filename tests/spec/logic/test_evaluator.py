@@ -33,9 +33,10 @@ from raftspec.logic import (
     if_else,
     implies,
 )
-from raftspec.logic.evaluator import EMPTY, Concrete, Entry, State, Universe, cluster
+from raftspec.logic.evaluator import EMPTY, Concrete, State, Universe
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, last_index, log, n
+from raftspec.universe import Entry, cluster
 from tests.conftest import cases
 
 SERVER, NUMBER_OF = Sort("Server"), Sort("Number of", is_number=True)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
 from raftimpl.server.config.limits import Limits
-from raftimpl.server.interfaces import RemovedError
+from raftimpl.server.errors import RemovedError
 from raftimpl.server.storage.data_dir import Folder
 from raftimpl.server.transport.dialer import valid_urls
 from raftimpl.store.requests import Member, MemberChange, Put

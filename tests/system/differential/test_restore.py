@@ -9,7 +9,7 @@ import pytest
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
-from tests.impl.server.storage.test_backups import restored, saved
+from tests.impl.server.test_backups import restored, saved
 from tests.impl.store.conftest import limit_of_etcd
 from tests.impl.store.helpers import answer, ask
 from tests.impl.store.random_requests import RandomRequests

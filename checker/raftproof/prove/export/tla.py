@@ -10,9 +10,9 @@ from raftproof.errors import UsageError
 from raftproof.prove.export import contents
 from raftproof.prove.export.tla_notation import WIDTH, TlaNotation, is_set, sort_text
 from raftspec.logic import BOOLEAN, Action, Apply, Claim, Function, Sort, Specification, Variable
-from raftspec.logic.evaluator import Members, smallest_quorums
 from raftspec.proof import RAFT
 from raftspec.raft import when_appended
+from raftspec.universe import Members, smallest_quorums
 
 INDENT = "    "
 

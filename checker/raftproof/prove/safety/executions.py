@@ -4,7 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Concrete, Entry, Members, State, Value, cluster
+from raftspec.logic.evaluator import Concrete, State, Value
+from raftspec.universe import Entry, Members, cluster
 
 
 class ActionStep(NamedTuple):

@@ -27,18 +27,8 @@ from raftproof.prove.safety.symbolic import (
 from raftproof.prove.safety.symbolic import State as SymbolicState
 from raftspec import raft
 from raftspec.logic import BOOLEAN, Action, Claim, Expression, ForAll, Function, Kind, Sort, Specification, Variable
-from raftspec.logic.evaluator import (
-    Concrete,
-    Entry,
-    Members,
-    State,
-    Universe,
-    Value,
-    Values,
-    cluster,
-    premises_of,
-    staged,
-)
+from raftspec.logic.evaluator import Concrete, State, Universe, Value, Values, premises_of, staged
+from raftspec.universe import Entry, Members, cluster
 
 
 @dataclass(frozen=True)

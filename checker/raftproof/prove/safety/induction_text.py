@@ -6,8 +6,9 @@ from typing import Any
 from raftproof.prove.results import in_words
 from raftproof.prove.safety.finite import InductionCounterexample
 from raftspec.logic import BOOLEAN, Function, Sort
-from raftspec.logic.evaluator import Entry, State, Value, Values
+from raftspec.logic.evaluator import State, Value, Values
 from raftspec.raft import CONFIGURATION, ENTRY, MESSAGE, QUORUM, SERVER, when_appended
+from raftspec.universe import Entry
 
 FORMATS: Mapping[Sort, Callable[[Any], str]] = {
     SERVER: lambda server: f"s{server}",

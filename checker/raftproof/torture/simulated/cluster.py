@@ -10,7 +10,7 @@ from typing import Any
 from raftimpl.core.types import Configuration, Role
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ConfigurationError, ServerOptions
-from raftimpl.server.interfaces import DiskError, RemovedError
+from raftimpl.server.errors import DiskError, RemovedError
 from raftimpl.server.logs import logger
 from raftimpl.server.node.node import Node
 from raftimpl.server.node.recorder import Recorder

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.services.maintenance import Maintenance
 from raftimpl.server.backend import NodeBackend
+from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.logs import logger
 from raftimpl.server.process import Build, Server
-from raftimpl.server.storage.backups import read_backup, restore
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, missing_writes

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple, cast
 from raftimpl.core.types import InstallSnapshot, Message, Role
 from raftimpl.etcd.wire.listener import Address, Listener
 from raftimpl.server.membership import Roster
+from raftimpl.server.node.node import Node
 from raftimpl.server.transport.tcp import TcpTransport
 from raftproof.torture.simulated.virtual_time import Host, ProcessLoop
 
@@ -214,6 +215,7 @@ class VirtualListener(Listener):
 class SimulatedTransport(TcpTransport):
     """Also loses, duplicates and reorders single messages. TCP rarely does, but a node must tolerate it."""
 
+    node: Node
     appended_change: asyncio.Event
     """Set when a leader has a change of members on its disk that it has not sent yet."""
 

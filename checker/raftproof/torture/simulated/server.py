@@ -18,7 +18,7 @@ from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.limits import Limits, Timing
 from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.node.recorder import Recorder
 from raftimpl.server.process import Build, Server, started, transfer_leadership
 from raftimpl.store import errors

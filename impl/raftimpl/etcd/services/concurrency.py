@@ -9,6 +9,7 @@ from collections.abc import AsyncGenerator, Awaitable
 from contextlib import aclosing, nullcontext, suppress
 from typing import Any
 
+from raftimpl.etcd import conversion
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.failures import report_failure
 from raftimpl.etcd.fairness import in_slices, turn
@@ -17,7 +18,6 @@ from raftimpl.etcd.proto import lock_pb2
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import header, one_by_one
-from raftimpl.etcd.services import conversion
 from raftimpl.etcd.services.kv import KV, LARGE_READ_KEYS
 from raftimpl.etcd.services.lease import Lease
 from raftimpl.etcd.watch.service import Watch

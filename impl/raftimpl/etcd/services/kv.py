@@ -4,11 +4,11 @@ import asyncio
 
 from google.protobuf.message import Message
 
+from raftimpl.etcd import conversion
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import PAUSE_RATIO, in_slices, turn, wait_for_capacity
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
-from raftimpl.etcd.services import conversion
 from raftimpl.store.checks import check, is_read_only
 from raftimpl.store.contents import Steps, result_of
 from raftimpl.store.errors import Code, RequestError

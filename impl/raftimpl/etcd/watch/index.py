@@ -6,25 +6,32 @@ from bisect import bisect_left
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple, Protocol
 
 from raftimpl.etcd.fairness import Pace
 from raftimpl.etcd.watch.range_tree import FROM_KEY, RangeTree
 from raftimpl.store.contents import STEP, Steps
 from raftimpl.store.requests import Event
 
-if TYPE_CHECKING:
-    from raftimpl.etcd.watch.stream import WatchStream
-
 EVENT_BYTES = 200
 """Approximate size of an event without its key and values."""
+
+
+class EventSink(Protocol):
+    """The destination of a watch's events: the `WatchStream` of its client."""
+
+    async def notify(self, watcher: Watcher, revision: int, events: EventBatch) -> None:
+        """Queue the events of a revision for a watch."""
+
+    def fall_behind(self, watcher: Watcher, next_revision: int) -> None:
+        """Take over a watch that must read its events from the store's history, starting at `next_revision`."""
 
 
 @dataclass(eq=False, slots=True)
 class Watcher:
     """A watch of a stream: its filters, and the next revision to send."""
 
-    stream: WatchStream
+    stream: EventSink
     id: int
     key: bytes
     range_end: bytes

@@ -23,10 +23,10 @@ from raftimpl.codec import ENCODER
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
-from raftimpl.server.admission import LEADERLESS_ELECTION_TIMEOUTS
 from raftimpl.server.config.limits import Limits, Timing
-from raftimpl.server.interfaces import Disk, DiskError, RemovedError, Transport
+from raftimpl.server.errors import DiskError, RemovedError
 from raftimpl.server.membership import Proposal, is_current, outruns_joiner, roster_of
+from raftimpl.server.node.interfaces import Disk, Transport
 from raftimpl.server.node.lessor import Lessor
 from raftimpl.server.node.message_checks import bytes_in, is_useful
 from raftimpl.server.node.pending_requests import PendingReads, PendingWrites
@@ -42,6 +42,9 @@ from raftimpl.store.requests import LeaseExpire, Member, MemberChange, Response,
 
 FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
 """The same as in etcd."""
+
+LEADERLESS_ELECTION_TIMEOUTS = 3
+"""Time without a leader after which a server doubts its roster. An ordinary election is over sooner."""
 
 REMOVED = (
     "this server was removed from the cluster, by `etcdctl member remove` or by --force-new-cluster at another server."

@@ -5,7 +5,8 @@ from collections.abc import Callable, Iterable
 
 from raftimpl.core.types import Compact, Entry, Input, MalformedInputError, ServerState, Snapshot
 from raftimpl.server.config.limits import Limits
-from raftimpl.server.interfaces import Disk, DiskError
+from raftimpl.server.errors import DiskError
+from raftimpl.server.node.interfaces import Disk
 from raftimpl.server.storage.snapshots import snapshot_index
 from raftimpl.store.machine import Machine, from_snapshot
 

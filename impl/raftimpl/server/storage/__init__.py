@@ -1,1 +1,1 @@
-"""The data folder: write-ahead log, snapshots and backups."""
+"""The data folder: write-ahead log and snapshots."""

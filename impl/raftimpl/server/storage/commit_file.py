@@ -8,7 +8,7 @@ about 100 ms, as it does etcd's database. The entries are still in the log.
 import zlib
 from pathlib import Path
 
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.files import File, Files
 from raftimpl.server.storage.wal import LOST_STATE_ADVICE
 

@@ -29,7 +29,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Snapshot, Value
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage import wal
 from raftimpl.server.storage.commit_file import CommitFile, encode_index
 from raftimpl.server.storage.files import FREED_BYTES, SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
@@ -113,7 +113,7 @@ class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "
 
 
 class Folder:
-    """A `Disk` (see `raftimpl.server.interfaces`) in a data folder. All methods but `append` may take long.
+    """A `Disk` (see `raftimpl.server.node.interfaces`) in a data folder. All methods but `append` may take long.
 
     Syncs and snapshots have separate threads, so that neither waits for the other. After any error, all further calls
     raise DiskError: the server must stop, and may be started again.

@@ -17,7 +17,7 @@ from typing import Self, TypeVar
 
 import msgspec
 
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 
 T = TypeVar("T")
 

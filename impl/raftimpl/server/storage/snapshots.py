@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.server.interfaces import DiskError, MissingSnapshotError
+from raftimpl.server.errors import DiskError, MissingSnapshotError
 from raftimpl.server.storage.files import TEMPORARY_SUFFIX, Files
 
 T = TypeVar("T")

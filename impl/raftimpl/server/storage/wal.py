@@ -24,7 +24,7 @@ import msgspec
 from raftimpl.codec import ENCODER
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Log, Persist, Snapshot, Value
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.files import File, Files
 
 FORMAT = 1

@@ -12,13 +12,13 @@ from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Message
-from raftimpl.server.admission import name_of
 from raftimpl.server.config.options import ConfigurationError, url_of
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.logs import logger
 from raftimpl.server.membership import Roster
 from raftimpl.server.storage.data_dir import Members
 from raftimpl.server.transport import protocol
+from raftimpl.server.transport.admission import name_of
 from raftimpl.store.requests import Member
 
 MAX_RETRY_DELAY_S = 1.0
@@ -56,7 +56,7 @@ def detect_broken_network(writer: asyncio.StreamWriter) -> None:
 class Dialer:
     """Connects the server with the identity `own` to the contacts in its roster, and to guests.
 
-    A guest is a server that was admitted at a URL which the roster lacks (see `raftimpl.server.admission`).
+    A guest is a server that was admitted at a URL which the roster lacks (see `raftimpl.server.transport.admission`).
 
     `client_urls` are this server's URLs for clients. `publish_epochs` returns the epochs of its data folder.
     `distrusted` is called with `distrusted_by`: the servers that do not trust this data folder, and their reasons.

@@ -11,7 +11,7 @@ import msgspec
 
 from raftimpl.codec import decoder
 from raftimpl.core.types import MalformedInputError, Message, RaftError
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Members
 from raftimpl.store.requests import Member
 

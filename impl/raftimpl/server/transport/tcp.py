@@ -6,7 +6,7 @@ if there is no connection, or if the receiver is slow to read earlier messages. 
 A connection begins with a handshake, which names the cluster and both servers. With TLS, the certificate must be for
 the named server or its host. With or without TLS, the receiver then asks the named server, at its configured address,
 to confirm the connection. So an attacker who reaches the peer port cannot impersonate a server without controlling its
-address. `raftimpl.server.admission` has the rules, and their exception for servers without a leader.
+address. `raftimpl.server.transport.admission` has the rules, and their exception for servers without a leader.
 
 Then come frames, each a message with its sender's logical clock, in MessagePack. Each snapshot has a separate
 connection, and its receiver acknowledges every piece. Requests for the remaining time of a lease, which are not part of
@@ -27,17 +27,16 @@ from raftimpl.codec import ENCODER
 from raftimpl.core.types import InstallSnapshot, MalformedInputError, Message
 from raftimpl.etcd.failures import RateLimitedWarning, report_failure
 from raftimpl.etcd.wire.listener import Address, Listener
-from raftimpl.server import admission
 from raftimpl.server.config.options import url_of
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.logs import logger
 from raftimpl.server.membership import MAX_READ_ELECTION_TIMEOUTS, Roster
-from raftimpl.server.node.node import Node
+from raftimpl.server.node.interfaces import Receiver
 from raftimpl.server.node.snapshotter import load_machine
 from raftimpl.server.storage.data_dir import Folder
 from raftimpl.server.storage.files import CHUNK_BYTES
 from raftimpl.server.storage.snapshots import snapshot_index
-from raftimpl.server.transport import protocol
+from raftimpl.server.transport import admission, protocol
 from raftimpl.server.transport.dialer import (
     MAX_RETRY_DELAY_S,
     MIN_RETRY_DELAY_S,
@@ -132,7 +131,7 @@ class TcpTransport:
     Each server has at most one incoming connection for messages and one for a snapshot.
     """
 
-    node: Node
+    node: Receiver
     roster: Roster
 
     def __init__(
@@ -152,7 +151,7 @@ class TcpTransport:
             lambda: RateLimitedWarning("a server has sent an invalid message; its connection is closed")
         )
 
-    def start(self, node: Node) -> None:
+    def start(self, node: Receiver) -> None:
         self.node = node
         self._dialer.distrusted = node.distrusted
         self._dialer.removed = node.on_removed

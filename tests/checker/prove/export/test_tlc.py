@@ -18,8 +18,9 @@ import pytest
 from raftproof.prove.export import TlcModel, tla_config, tla_module
 from raftproof.prove.export.tla import HINTS
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Concrete, State, cluster
+from raftspec.logic.evaluator import Concrete, State
 from raftspec.proof import RAFT
+from raftspec.universe import cluster
 
 FOUND_BY_TLC = [
     (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 823, 17),

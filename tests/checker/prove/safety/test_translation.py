@@ -13,9 +13,10 @@ from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, Run
 from raftproof.prove.safety.finite import OF_ENTRIES, Finite, Size, state_claims
 from raftproof.prove.safety.symbolic import Scope
 from raftspec.logic import Function, Kind, Sort
-from raftspec.logic.evaluator import Concrete, State, Value, cluster
+from raftspec.logic.evaluator import Concrete, State, Value
 from raftspec.proof import RAFT
 from raftspec.raft import CONFIGURATION, ENTRY, QUORUM, when_appended
+from raftspec.universe import cluster
 from tests.checker.prove.safety.controls.walks import Walker
 from tests.conftest import cases
 

@@ -4,8 +4,8 @@ import asyncio
 
 import pytest
 
+from raftimpl.etcd import conversion
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.services import conversion
 from raftimpl.etcd.watch.hub import WatchHub
 from raftimpl.etcd.watch.service import Watch
 from raftimpl.etcd.wire.gateway import one_by_one

@@ -8,7 +8,7 @@ import pytest
 
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
 from raftimpl.server.config.limits import Limits
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.node.lessor import MIN_STALE_DEADLINES, Lessor
 from raftimpl.server.node.node import Node
 from raftimpl.store.errors import RequestError

@@ -9,7 +9,7 @@ from random import Random
 from raftimpl.codec import ENCODER
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, InstallSnapshot, Message, Persist
-from raftimpl.server.interfaces import DiskError, MissingSnapshotError
+from raftimpl.server.errors import DiskError, MissingSnapshotError
 from raftimpl.server.node.node import Node
 from raftimpl.server.transport.protocol import ClockedMessage, decode_message
 from raftproof.torture.nemesis import Link

@@ -18,7 +18,8 @@ import pytest
 from msgspec.structs import replace
 
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, MalformedInputError, Persist, Snapshot
-from raftimpl.server.interfaces import Disk, DiskError, MissingSnapshotError
+from raftimpl.server.errors import DiskError, MissingSnapshotError
+from raftimpl.server.node.interfaces import Disk
 from raftimpl.server.node.snapshotter import load_machine
 from raftimpl.server.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, Epochs, Folder
 from raftimpl.server.storage.files import Files

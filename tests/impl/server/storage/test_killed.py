@@ -15,7 +15,7 @@ import pytest
 
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from tests.conftest import ROOT
 from tests.impl.server.storage.writing_process import content_of, opened, write_number
 

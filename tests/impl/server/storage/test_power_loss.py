@@ -10,7 +10,7 @@ from random import Random
 import pytest
 
 from raftimpl.core.types import Persist, Snapshot
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Folder
 from raftproof.torture.simulated.file_system import Crash, PowerSystem
 from tests.impl.server.storage import folders

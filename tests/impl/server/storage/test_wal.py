@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftimpl.core.types import Entry, InvariantViolationError, Persist, Snapshot
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.wal import Identity, Replay, WriteAheadLog, create_log, damaged
 from raftproof.torture.simulated.file_system import Crash, PowerSystem

@@ -12,7 +12,7 @@ from structlog.testing import capture_logs
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import AppendEntries, Entry, InstallSnapshot, Message, RequestVote, Snapshot
 from raftimpl.etcd.wire.tls import ClientTls as TlsFiles
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Members
 from raftimpl.server.storage.snapshots import snapshot_name
 from raftimpl.server.transport import tls

@@ -3,8 +3,8 @@
 from dataclasses import dataclass, replace
 
 from raftspec.logic import Action, Assignment, Expression, Function, Specification, SpecificationError
-from raftspec.logic.evaluator import Members
 from raftspec.proof import RAFT
+from raftspec.universe import Members
 
 
 @dataclass(frozen=True)

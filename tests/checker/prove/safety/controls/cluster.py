@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.prove.safety.executions import ActionStep, Run
 from raftproof.prove.safety.obligations import is_affected
 from raftspec.logic import Apply, Claim, Expression, Function, functions_in, parts
-from raftspec.logic.evaluator import Concrete, Entry, Members, State, Value
+from raftspec.logic.evaluator import Concrete, State, Value
 from raftspec.raft import (
     CONFIGURATION,
     ENTRY,
@@ -20,6 +20,7 @@ from raftspec.raft import (
     request_vote,
     term_of,
 )
+from raftspec.universe import Entry, Members
 
 
 @cache

@@ -4,8 +4,9 @@ from collections.abc import Callable, Sequence
 
 from raftproof.prove.safety.executions import GuardError, Run
 from raftspec.logic import Claim, Specification, SpecificationError
-from raftspec.logic.evaluator import Concrete, Members, cluster
+from raftspec.logic.evaluator import Concrete
 from raftspec.proof import RAFT
+from raftspec.universe import Members, cluster
 from tests.checker.prove.safety.controls.changing import Mutant
 from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
 from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script

@@ -7,7 +7,6 @@ nothing at all; `remark` then says why.
 """
 
 from raftspec.logic import FALSE, TRUE, SpecificationError, all_of, if_else
-from raftspec.logic.evaluator import Members
 from raftspec.proof import RAFT
 from raftspec.raft import (
     acknowledged,
@@ -47,6 +46,7 @@ from raftspec.raft import (
     votes_granted,
     writes,
 )
+from raftspec.universe import Members
 from tests.checker.prove.safety.controls.changing import (
     Mutant,
     mutant,

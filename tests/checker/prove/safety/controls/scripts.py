@@ -6,7 +6,8 @@ Scripts execute actions of the specification, with every guard checked.
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
-from raftspec.logic.evaluator import Entry, Members, State
+from raftspec.logic.evaluator import State
+from raftspec.universe import Entry, Members
 from tests.checker.prove.safety.controls.cluster import Cluster
 
 

@@ -1,28 +1,12 @@
-"""The interfaces of a node to its disk and network. Servers use a folder and TCP; tests of the node use memory."""
+"""The interfaces between a node and its disk and network. Servers use a folder and TCP; tests use memory."""
 
-from collections.abc import Iterable, Iterator
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Protocol
 
-from raftimpl.core.types import DurableState, Message, Persist, RaftError
-
-if TYPE_CHECKING:
-    from raftimpl.server.membership import Roster
-    from raftimpl.server.node.node import Node
-
-
-class DiskError(RaftError):
-    """The disk is unusable, for example full, damaged, or in use. The text says where, and what to do.
-
-    A running node must then stop, because it does not know which of its last writes are durable.
-    """
-
-
-class RemovedError(RaftError):
-    """This server is no longer a member, so its data folder is of no use."""
-
-
-class MissingSnapshotError(DiskError):
-    """There is no snapshot with this name: it was never stored, or a newer one has replaced it. The disk is intact."""
+from raftimpl.core.types import DurableState, Message, Persist
+from raftimpl.server.config.limits import Timing
+from raftimpl.server.membership import Roster
+from raftimpl.store.machine import Machine
 
 
 class Disk(Protocol):
@@ -76,16 +60,45 @@ class Disk(Protocol):
         """Remove the records and snapshots that this snapshot, now part of the durable state, replaces."""
 
 
+class Receiver(Protocol):
+    """The part of a node that its transport uses. `Node` documents the methods."""
+
+    timing: Timing
+    machine: Machine
+
+    @property
+    def has_capacity(self) -> bool: ...
+
+    @property
+    def is_leaderless(self) -> bool: ...
+
+    def receive(self, sender: int, message: Message, clock: int = 0, machine: Machine | None = None) -> None: ...
+
+    def heard_from(self, server: int, /) -> None: ...
+
+    def disconnected(self, server: int, /) -> None: ...
+
+    def remaining_ttl(self, lease: int) -> float | None: ...
+
+    async def measure_read(self) -> float | None: ...
+
+    def distrusted(self, by: Mapping[int, str]) -> None: ...
+
+    def on_removed(self) -> None: ...
+
+    def fail(self, error: Exception) -> None: ...
+
+
 class Transport(Protocol):
     """Sends messages to the other servers. Messages may be lost, duplicated and reordered."""
 
     def send(self, to: int, message: Message, clock: int) -> None:
         """Send a message, or drop it; returns at once. The snapshot of an InstallSnapshot message is sent first."""
 
-    def start(self, node: "Node") -> None:
+    def start(self, node: Receiver) -> None:
         """Start to pass received messages to the node."""
 
-    def set_roster(self, roster: "Roster") -> None:
+    def set_roster(self, roster: Roster) -> None:
         """Connect to the contacts in a roster, and end the connections of removed servers."""
 
     def refuse(self, sender: int, reason: str) -> None:

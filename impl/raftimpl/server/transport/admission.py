@@ -18,9 +18,6 @@ from raftimpl.server.storage.data_dir import Members
 from raftimpl.server.transport.protocol import DistrustedError, Handshake, PeerError, RemovedPeerError
 from raftimpl.store.requests import Member
 
-LEADERLESS_ELECTION_TIMEOUTS = 3
-"""Time without a leader after which a server doubts its roster. An ordinary election is over sooner."""
-
 MAX_CLAIMED_URLS = 4
 
 

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from raftimpl.core.types import DurableState, Log, MalformedInputError, Snapshot
 from raftimpl.etcd.services.maintenance import snapshot_of
+from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ConfigurationError, ServerOptions, configuration_of
-from raftimpl.server.interfaces import DiskError
+from raftimpl.server.errors import DiskError
 from raftimpl.server.node.snapshotter import load_machine
-from raftimpl.server.storage.backups import read_backup, restore
 from raftimpl.server.storage.data_dir import Folder, restore_folder
 from raftimpl.store.errors import RequestError
 from raftimpl.store.machine import Machine

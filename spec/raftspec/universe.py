@@ -1,0 +1,97 @@
+"""Finite universes for the specification of Raft: the servers, quorums, entries and configurations of a small cluster.
+
+`raftspec.raft` leaves these sorts abstract. With the values here, `raftspec.logic.evaluator` can execute it.
+"""
+
+from collections.abc import Sequence
+from itertools import combinations, product, starmap
+from typing import Any, NamedTuple
+
+from raftspec.logic.evaluator import Universe
+from raftspec.quorum import majority
+from raftspec.raft import CONFIGURATION, ENTRY, INDEX, MESSAGE, QUORUM, SERVER, TERM
+
+
+class Members(NamedTuple):
+    """A configuration: its voters and, in joint consensus, the outgoing ones (thesis, section 4.3)."""
+
+    voters: frozenset[Any]
+    outgoing: frozenset[Any] = frozenset()
+
+    def is_voter(self, server: Any) -> bool:
+        return server in self.voters or server in self.outgoing
+
+    def is_quorum(self, servers: frozenset[Any]) -> bool:
+        return all(len(part & servers) >= majority(len(part)) for part in self if part)
+
+    def may_lead_to(self, other: "Members") -> bool:
+        """Return whether the other is one step away: one voter more or less, or into or out of joint consensus."""
+        if not other.voters:
+            return False
+        if self.outgoing:
+            return other == Members(self.voters)
+        if other.outgoing:
+            return other.outgoing == self.voters
+        return len(self.voters ^ other.voters) <= 1
+
+
+def smallest_quorums(servers: int, configurations: Sequence[Members]) -> tuple[frozenset[int], ...]:
+    """Return the quorums of all configurations that are no longer quorums without one of their servers."""
+    every = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
+    return tuple(
+        quorum
+        for quorum in every
+        if any(c.is_quorum(quorum) and not any(c.is_quorum(quorum - {s}) for s in quorum) for c in configurations)
+    )
+
+
+class Entry(NamedTuple):
+    """A log entry: the configuration after it, and the index of the last change up to it. See `raftspec.raft`."""
+
+    term: int
+    value: int = 0
+    members: Members | None = None
+    changed_at: int = 0
+
+
+def cluster(
+    servers: int,
+    terms: int,
+    indexes: int,
+    messages: int = 1,
+    values: int = 1,
+    configurations: Sequence[Members] = (),
+    when_appended: bool = False,
+) -> Universe:
+    """Return the universe of a small cluster.
+
+    Terms are 0 to `terms`, indexes 0 to `indexes`, and there are `messages` AppendEntries messages. If there are
+    `configurations`, the cluster begins with the first, and entries may change to the others; else the voters
+    never change.
+    """
+    first = configurations[0] if configurations else Members(frozenset(range(servers)))
+    members = configurations or (None,)
+    changes = range(indexes + 1) if configurations else (0,)
+    return Universe(
+        {
+            SERVER: range(servers),
+            QUORUM: smallest_quorums(servers, configurations or (first,)),
+            ENTRY: tuple(starmap(Entry, product(range(terms + 1), range(values), members, changes))),
+            MESSAGE: range(messages),
+            TERM: range(terms + 1),
+            INDEX: range(indexes + 1),
+            CONFIGURATION: tuple(configurations) or (first,),
+        },
+        {
+            "member": lambda server, quorum: server in quorum,
+            "common": lambda one, other: min(one & other, default=0),
+            "term_of": lambda entry: entry[0],
+            "is_voter": lambda server, members: members.is_voter(server),
+            "is_quorum": lambda quorum, members: not configurations or members.is_quorum(quorum),
+            "may_follow": lambda one, other: one.may_lead_to(other),
+            "first_configuration": lambda: first,
+            "configuration_of": lambda entry: entry[2] if configurations else first,
+            "changed_at": lambda entry: entry[3] if configurations else 0,
+            "when_appended": lambda: when_appended,
+        },
+    )
