@@ -25,8 +25,9 @@ MODELS = [
 """The name, Stateright's command, and our example with its system."""
 
 PROGRAM = """
-from examples.{} import *
-result = check({}, PROPERTIES, mode="exact", symmetry=False)
+from examples.{module} import PROPERTIES, {module}
+from raftproof import check
+result = check({system}, PROPERTIES, mode="exact", symmetry=False)
 assert result.verdict == "holds"
 print(f"unique={{result.states}}")
 """
@@ -50,7 +51,8 @@ def main() -> None:
     print("| model | states | Stateright | exact mode | times as fast |\n| --- | --: | --: | --: | --: |")
     for name, command, module, system in MODELS:
         program, *arguments = command.split()
-        commands = [str(FOLDER / "bin" / program), *arguments], [sys.executable, "-c", PROGRAM.format(module, system)]
+        ours = PROGRAM.format(module=module, system=system)
+        commands = [str(FOLDER / "bin" / program), *arguments], [sys.executable, "-c", ours]
         runs = [[measure(each) for each in commands] for _ in range(RUNS)]
         counts = {states for run in runs for states, _ in run}
         assert len(counts) == 1, f"{name}: the numbers of states differ: {counts}"

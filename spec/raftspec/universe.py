@@ -12,7 +12,7 @@ from raftspec.quorum import majority
 from raftspec.raft import CONFIGURATION, ENTRY, INDEX, MESSAGE, QUORUM, SERVER, TERM
 
 
-class Members(NamedTuple):
+class VoterSets(NamedTuple):
     """A configuration: its voters and, in joint consensus, the outgoing ones (thesis, section 4.3)."""
 
     voters: frozenset[Any]
@@ -24,18 +24,18 @@ class Members(NamedTuple):
     def is_quorum(self, servers: frozenset[Any]) -> bool:
         return all(len(part & servers) >= majority(len(part)) for part in self if part)
 
-    def may_lead_to(self, other: "Members") -> bool:
+    def may_lead_to(self, other: "VoterSets") -> bool:
         """Return whether the other is one step away: one voter more or less, or into or out of joint consensus."""
         if not other.voters:
             return False
         if self.outgoing:
-            return other == Members(self.voters)
+            return other == VoterSets(self.voters)
         if other.outgoing:
             return other.outgoing == self.voters
         return len(self.voters ^ other.voters) <= 1
 
 
-def smallest_quorums(servers: int, configurations: Sequence[Members]) -> tuple[frozenset[int], ...]:
+def smallest_quorums(servers: int, configurations: Sequence[VoterSets]) -> tuple[frozenset[int], ...]:
     """Return the quorums of all configurations that are no longer quorums without one of their servers."""
     every = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
     return tuple(
@@ -50,7 +50,7 @@ class Entry(NamedTuple):
 
     term: int
     value: int = 0
-    members: Members | None = None
+    members: VoterSets | None = None
     changed_at: int = 0
 
 
@@ -60,7 +60,7 @@ def cluster(
     indexes: int,
     messages: int = 1,
     values: int = 1,
-    configurations: Sequence[Members] = (),
+    configurations: Sequence[VoterSets] = (),
     when_appended: bool = False,
 ) -> Universe:
     """Return the universe of a small cluster.
@@ -69,7 +69,7 @@ def cluster(
     `configurations`, the cluster begins with the first, and entries may change to the others; else the voters
     never change.
     """
-    first = configurations[0] if configurations else Members(frozenset(range(servers)))
+    first = configurations[0] if configurations else VoterSets(frozenset(range(servers)))
     members = configurations or (None,)
     changes = range(indexes + 1) if configurations else (0,)
     return Universe(

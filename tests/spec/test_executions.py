@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from raftproof.prove.safety.executions import ActionStep, GuardError, Run, usual_operation
 from raftproof.prove.safety.finite import state_claims
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Concrete
+from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
-from raftspec.universe import Entry, Members, cluster
+from raftspec.universe import Entry, VoterSets, cluster
 from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
 from tests.checker.prove.safety.controls.counterexamples import (
     counterexample,
@@ -172,15 +172,15 @@ def test_counterexamples(name: str) -> None:
     position = first_broken(run, RAFT.invariants)
     assert position is not None
     assert run.steps[position - 1].action == mutant.action
-    found = broken(Run(run.concrete, run.initial, run.steps[:position]), RAFT.invariants)
+    found = broken(Run(run.evaluator, run.initial, run.steps[:position]), RAFT.invariants)
     assert set(mutant.breaks) <= set(found), found
 
-    concrete = in_universe(RAFT, SCRIPTS[name], [Members(*one) for one in mutant.configurations])
+    evaluator = in_universe(RAFT, SCRIPTS[name], [VoterSets(*one) for one in mutant.configurations])
     if refusal is None:
-        assert broken(Run(concrete, run.initial, run.steps), CLAIMS) == []
+        assert broken(Run(evaluator, run.initial, run.steps), CLAIMS) == []
     else:
         with pytest.raises(GuardError) as refused:
-            Run(concrete, run.initial, run.steps)
+            Run(evaluator, run.initial, run.steps)
         assert (refused.value.step.action, refused.value.guard) == refusal
 
 
@@ -195,8 +195,8 @@ def test_figure_8() -> None:
 
 
 def test_errors_say_what_was_refused() -> None:
-    concrete = in_universe(RAFT, Script(figure_8))
-    run = Cluster(concrete, concrete.initial())
+    evaluator = in_universe(RAFT, Script(figure_8))
+    run = Cluster(evaluator, evaluator.initial())
     with pytest.raises(
         GuardError, match=r"after 0 steps, Timeout\(n=3\) is not possible: the condition '3 is a Server' is false"
     ):
@@ -228,9 +228,11 @@ def test_a_restart_may_keep_what_was_committed() -> None:
 # Random executions
 
 
-def walker(specification: Specification, servers: int, guided: float, configurations: Sequence[Members] = ()) -> Walker:
+def walker(
+    specification: Specification, servers: int, guided: float, configurations: Sequence[VoterSets] = ()
+) -> Walker:
     universe = cluster(servers, terms=4, indexes=3, messages=6, values=2, configurations=configurations)
-    return Walker(Concrete(specification, universe), guided)
+    return Walker(Evaluator(specification, universe), guided)
 
 
 def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
@@ -250,13 +252,13 @@ def test_random_executions_keep_what_is_claimed(servers: int, walks: int, guided
     assert broken_in_walks(walker(RAFT, servers, guided), walks, length=60) == []
 
 
-CHANGES = (*voters((0, 1, 2), (0, 1), (1, 2), (2,)), Members(frozenset({2}), frozenset({0, 1, 2})))
+CHANGES = (*voters((0, 1, 2), (0, 1), (1, 2), (2,)), VoterSets(frozenset({2}), frozenset({0, 1, 2})))
 
 
 @pytest.mark.parametrize("when_appended", [False, True])
 def test_random_membership_changes_keep_what_is_claimed(when_appended: bool) -> None:
     universe = cluster(3, terms=5, indexes=4, messages=10, configurations=CHANGES, when_appended=when_appended)
-    assert broken_in_walks(Walker(Concrete(RAFT, universe), guided=0.95), cases(20, part=20), length=80) == []
+    assert broken_in_walks(Walker(Evaluator(RAFT, universe), guided=0.95), cases(20, part=20), length=80) == []
 
 
 WALKER = walker(RAFT, servers=3, guided=0.95)
@@ -267,10 +269,10 @@ WALKER = walker(RAFT, servers=3, guided=0.95)
 def test_whatever_happens_after_a_random_execution_keeps_what_is_claimed(
     seed: int, length: int, data: st.DataObject
 ) -> None:
-    run = Run(WALKER.concrete, WALKER.concrete.initial())
+    run = Run(WALKER.evaluator, WALKER.evaluator.initial())
     for walked in WALKER.walk(Random(seed), length):
         run = walked
-    enabled = Enabled(WALKER.concrete)
+    enabled = Enabled(WALKER.evaluator)
     for _ in range(15):
         steps = [step for action in RAFT.actions for step in enabled.steps(action, run.state)]
         if is_taken(run, data.draw(st.sampled_from(steps))):
@@ -285,7 +287,7 @@ RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}
 @pytest.mark.parametrize("servers", RATES)
 def test_guided_executions_commit(servers: int) -> None:
     universe = cluster(servers, terms=6, indexes=3, messages=12, values=2)
-    guided, walks, commits = Walker(Concrete(RAFT, universe), guided=1.0), 30, 0
+    guided, walks, commits = Walker(Evaluator(RAFT, universe), guided=1.0), 30, 0
     for seed in range(walks):
         commits += any(run.steps[-1].action == "AdvanceCommitIndex" for run in guided.walk(Random(seed), 100))
     assert commits / walks >= RATES[servers]
@@ -294,17 +296,17 @@ def test_guided_executions_commit(servers: int) -> None:
 @pytest.mark.parametrize("seed", range(cases(4, part=2)))
 def test_enabled_steps_are_those_that_no_guard_refuses(seed: int) -> None:
     """Against trying all arguments; of the messages that were not sent, one stands for all."""
-    concrete = Concrete(RAFT, cluster(3, terms=3, indexes=2, messages=3))
-    enabled = Enabled(concrete)
-    for position, run in enumerate(Walker(concrete, guided=0.9).walk(Random(seed), 40)):
+    evaluator = Evaluator(RAFT, cluster(3, terms=3, indexes=2, messages=3))
+    enabled = Enabled(evaluator)
+    for position, run in enumerate(Walker(evaluator, guided=0.9).walk(Random(seed), 40)):
         if position % 8 < 7:
             continue
         unsent = [m for m in range(3) if (m,) not in run.state["append_sent"]]
         for action in RAFT.actions:
-            domains = [concrete.universe.domain(parameter.sort) for parameter in action.parameters]
+            domains = [evaluator.universe.domain(parameter.sort) for parameter in action.parameters]
             names = [parameter.name for parameter in action.parameters]
             tried = [ActionStep(action.name, dict(zip(names, values, strict=True))) for values in product(*domains)]
-            wanted = {str(s) for s in tried if concrete.refusal(action, run.state, s.arguments) is None}
+            wanted = {str(s) for s in tried if evaluator.refusal(action, run.state, s.arguments) is None}
             if action.name == "AppendEntries":
                 wanted = {text for text in wanted if f"m={unsent[0]}," in text}
             assert {str(step) for step in enabled.steps(action, run.state)} == wanted

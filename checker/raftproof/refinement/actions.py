@@ -17,7 +17,7 @@ from raftproof.refinement.server import Server
 from raftproof.refinement.steps import TraceConfiguration
 from raftspec import raft
 from raftspec.logic import Kind, Sort
-from raftspec.logic.evaluator import Change, Concrete, Universe
+from raftspec.logic.evaluator import Change, Evaluator, Universe
 from raftspec.proof import RAFT
 
 Fact = tuple[str, tuple[Hashable, ...]]
@@ -132,7 +132,7 @@ class Actions:
             "changed_at": attrgetter("changed_at"),
             "when_appended": lambda: when_appended,
         }
-        self._concrete = Concrete(WITHOUT_GHOSTS, Universe(domains, constants))
+        self._concrete = Evaluator(WITHOUT_GHOSTS, Universe(domains, constants))
         self._state: Any = self._state_functions()
 
     def add_server(self, server: str) -> None:

@@ -8,7 +8,7 @@ from typing import Annotated, Any, Literal
 import msgspec
 
 from raftproof.model import Network
-from raftspec.universe import Members
+from raftspec.universe import VoterSets
 
 FORMAT = "raftproof/trace/1"
 
@@ -41,7 +41,7 @@ class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid
 
     def is_quorum(self, servers: frozenset[str]) -> bool:
         """Return whether some servers are a quorum, during joint consensus of both sets of voters."""
-        return bool(self.voters) and Members(self.voters, self.outgoing).is_quorum(servers)
+        return bool(self.voters) and VoterSets(self.voters, self.outgoing).is_quorum(servers)
 
     def has_voters_of(self, other: "TraceConfiguration") -> bool:
         """Return whether two configurations differ at most in their learners."""
@@ -54,7 +54,7 @@ class TraceConfiguration(msgspec.Struct, frozen=True, omit_defaults=True, forbid
         """
         if not self.voters:
             return bool(other.voters)
-        return Members(self.voters, self.outgoing).may_lead_to(Members(other.voters, other.outgoing))
+        return VoterSets(self.voters, self.outgoing).may_lead_to(VoterSets(other.voters, other.outgoing))
 
     def __str__(self) -> str:
         outgoing = f" and {in_braces(self.outgoing)}" if self.outgoing else ""

@@ -7,7 +7,28 @@ from collections.abc import Callable, Collection, Iterator
 
 from msgspec.structs import asdict
 
-from raftimpl.core.types import *
+from raftimpl.core.types import (
+    AppendEntries,
+    AppendEntriesResponse,
+    Compact,
+    Configuration,
+    Input,
+    InstallSnapshot,
+    InvariantViolationError,
+    Log,
+    MalformedInputError,
+    Message,
+    Persist,
+    PreVoteResponse,
+    Receive,
+    RequestPreVote,
+    RequestVote,
+    Role,
+    ServerState,
+    Step,
+    TransferLeadership,
+    durable,
+)
 
 MAX_SERVER_ID = 9_999
 """A new server gets the next id, so this limits how often servers can be replaced."""

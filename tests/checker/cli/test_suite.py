@@ -20,7 +20,7 @@ MODULE = """
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import *
+from raftimpl.core.types import Send
 
 class Renamed(Raft):
     def quorum(self, voters):
@@ -181,7 +181,7 @@ GAPS = """
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
-from raftimpl.core.types import *
+from raftimpl.core.types import ReadReady, Step
 
 class OnlyVoterConfirmsAtOnce(Raft):
     def is_read_confirmed(self, state, read):

@@ -180,7 +180,8 @@ def test_compiling_does_not_count_for_max_seconds() -> None:
 
 
 def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
-    code = f"import sys; from examples.two_phase_commit import *; print({call}.verdict, 'numba' in sys.modules)"
+    imports = "import sys; from examples.two_phase_commit import two_phase_commit; from raftproof import check"
+    code = f"{imports}; print({call}.verdict, 'numba' in sys.modules)"
     environment = os.environ | {"RAFTPROOF_CACHE": str(cache), "RAFTPROOF_KERNELS": ""}
     done = subprocess.run([sys.executable, "-c", code], cwd=ROOT, env=environment, capture_output=True, text=True)
     return done.stdout, done.stderr

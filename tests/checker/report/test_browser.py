@@ -193,7 +193,7 @@ def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
 
 
 def test_a_system_of_ones_own(page: Page) -> None:
-    code = "from examples.lease_lock import *; from raftproof import explorer\n"
+    code = "from examples.lease_lock import PROPERTIES, lease_lock; from raftproof import explorer\n"
     code += "explorer(lease_lock(wrong=True), PROPERTIES, browser=False)"
     with served(code=code) as own:
         page.goto(own)

@@ -33,7 +33,7 @@ from raftspec.logic import (
     if_else,
     implies,
 )
-from raftspec.logic.evaluator import EMPTY, Concrete, State, Universe
+from raftspec.logic.evaluator import EMPTY, Evaluator, State, Universe
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, last_index, log, n
 from raftspec.universe import Entry, cluster
@@ -52,7 +52,7 @@ FUNCTIONS = (*STATE, fixed)
 
 UNIVERSE = Universe({SERVER: range(2), NUMBER_OF: range(3)}, {"fixed": lambda server, value: server < value})
 SPECIFICATION = Specification(FUNCTIONS, (), (), (), (), ())
-CONCRETE = Concrete(SPECIFICATION, UNIVERSE)
+EVALUATOR = Evaluator(SPECIFICATION, UNIVERSE)
 
 x, y = Variable("x", SERVER), Variable("y", SERVER)
 a, b = Variable("a", NUMBER_OF), Variable("b", NUMBER_OF)
@@ -199,7 +199,7 @@ class Plain:
 @given(formula=formulas, state=states(), after=states())
 @settings(max_examples=cases(200, part=4), derandomize=True)
 def test_formulas_mean_what_their_definitions_say(formula: Expression, state: State, after: State) -> None:
-    found = Concrete(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
+    found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert isinstance(found, bool)
     assert found == Plain(state, after).value(formula, OUTER)
 
@@ -216,7 +216,7 @@ def test_premises_leave_out_only_what_they_exclude(
     chosen: Sequence[Variable], premises: Sequence[Expression], claim: Expression, state: State, after: State
 ) -> None:
     formula = for_all(chosen, implies(all_of(*premises), claim))
-    found = Concrete(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
+    found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert found == Plain(state, after).value(formula, OUTER)
 
 
@@ -230,7 +230,7 @@ def test_a_premise_that_is_evaluated_too_early_is_noticed(monkeypatch: pytest.Mo
 
     def differs(case: tuple[Expression, State]) -> bool:
         formula, state = case
-        found = Concrete(SPECIFICATION, UNIVERSE).value(formula, state, EMPTY, **OUTER)
+        found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, EMPTY, **OUTER)
         return bool(found != Plain(state, state).value(formula, OUTER))
 
     claims = st.builds(lambda v, premise: for_all(v, implies(premise, FALSE)), variables, here)
@@ -279,7 +279,7 @@ UPDATES = {
 def test_assignments_mean_what_the_language_says(name: str, state: State, server: int, value: int) -> None:
     action = Action("Change", "", "", (x, a), {}, (UPDATES[name],))
     arguments = {"x": server, "a": value}
-    after = CONCRETE.after(action, state, arguments)
+    after = EVALUATOR.after(action, state, arguments)
     changed = UPDATES[name].function.name
     assert after[changed] == by_definition(UPDATES[name], action, state, arguments)
     assert {k: v for k, v in after.items() if k != changed} == {k: v for k, v in state.items() if k != changed}
@@ -288,7 +288,7 @@ def test_assignments_mean_what_the_language_says(name: str, state: State, server
 def test_all_assignments_are_carried_out_at_once() -> None:
     swap = Action("Swap", "", "", (x, y), {}, (number[x].becomes(number[y]), friend[number_of(y)].becomes(y)))
     state: State = {"number": {(1,): 2}, "friend": {(1,): 1}, "near": {}, "mark": {}}
-    after = CONCRETE.after(swap, state, {"x": 0, "y": 1})
+    after = EVALUATOR.after(swap, state, {"x": 0, "y": 1})
     assert after["number"] == {(0,): 2, (1,): 2}
     assert after["friend"] == {(1,): 1}
 
@@ -299,7 +299,7 @@ def number_of(server: Variable) -> Expression:
 
 # Refusals, and the edge of the universe
 
-RAFT_IN_SMALL = Concrete(RAFT, cluster(2, terms=1, indexes=1))
+RAFT_IN_SMALL = Evaluator(RAFT, cluster(2, terms=1, indexes=1))
 
 
 def test_the_first_guard_that_is_not_true_is_named() -> None:

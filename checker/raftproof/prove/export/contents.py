@@ -6,7 +6,19 @@ from dataclasses import dataclass
 
 import raftspec.proof
 import raftspec.raft
-from raftspec.logic import *
+from raftspec.logic import (
+    Claim,
+    Definition,
+    Expression,
+    ForAll,
+    Function,
+    Kind,
+    Sort,
+    Specification,
+    Variable,
+    definitions_in,
+    operands_of,
+)
 
 
 @dataclass(frozen=True)

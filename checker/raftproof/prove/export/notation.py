@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from enum import IntEnum
 from typing import Final
 
-from raftspec.logic import *
+from raftspec.logic import TRUE, Action, Apply, Assignment, Call, Constant, Expression, ForAll, Operator, Variable
 
 
 class Level(IntEnum):

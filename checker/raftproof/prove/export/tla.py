@@ -12,7 +12,7 @@ from raftproof.prove.export.tla_notation import WIDTH, TlaNotation, is_set, sort
 from raftspec.logic import BOOLEAN, Action, Apply, Claim, Function, Sort, Specification, Variable
 from raftspec.proof import RAFT
 from raftspec.raft import when_appended
-from raftspec.universe import Members, smallest_quorums
+from raftspec.universe import VoterSets, smallest_quorums
 
 INDENT = "    "
 
@@ -74,8 +74,8 @@ class TlcModel:
         return [frozenset(range(size)) for size in range(self.servers, max(fewest, 1) - 1, -1)]
 
     @property
-    def configurations(self) -> list[Members]:
-        return list(starmap(Members, product(self.voters, [frozenset[int](), *self.voters])))
+    def configurations(self) -> list[VoterSets]:
+        return list(starmap(VoterSets, product(self.voters, [frozenset[int](), *self.voters])))
 
     def elements(self, sort: str) -> str:
         if sort in ("Quorum", "Voters"):

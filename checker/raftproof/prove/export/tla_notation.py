@@ -7,7 +7,7 @@ their own representation: a quorum is a set of servers, and a configuration has 
 from collections.abc import Sequence
 
 from raftproof.prove.export.notation import Level, Notation, Printed, Signs, prime
-from raftspec.logic import *
+from raftspec.logic import BOOLEAN, TRUE, Action, Apply, Assignment, Expression, Function, Kind, Sort, Variable, if_else
 
 SIGNS = Signs(
     words={

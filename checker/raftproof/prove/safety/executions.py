@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import NamedTuple
 
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Concrete, State, Value
-from raftspec.universe import Entry, Members, cluster
+from raftspec.logic.evaluator import Evaluator, State, Value
+from raftspec.universe import Entry, VoterSets, cluster
 
 
 class ActionStep(NamedTuple):
@@ -33,8 +33,8 @@ class GuardError(Exception):
 class Run:
     """An execution: its steps, the current state, and the state before the last step."""
 
-    def __init__(self, concrete: Concrete, initial: State, steps: Iterable[ActionStep] = ()) -> None:
-        self.concrete = concrete
+    def __init__(self, evaluator: Evaluator, initial: State, steps: Iterable[ActionStep] = ()) -> None:
+        self.evaluator = evaluator
         self.initial = self.before = self.state = initial
         self.steps: list[ActionStep] = []
         for step in steps:
@@ -45,19 +45,19 @@ class Run:
 
         Raises GuardError if the action is disabled, SpecificationError if it leaves the universe.
         """
-        action = self.concrete.specification.action(step.action)
+        action = self.evaluator.specification.action(step.action)
         for parameter in action.parameters:
             value, sort = step.arguments[parameter.name], parameter.sort
-            if value not in self.concrete.universe.domain(sort):
+            if value not in self.evaluator.universe.domain(sort):
                 raise GuardError(step, f"{value_text(value)} is a {sort.name}", len(self.steps))
-        guard = self.concrete.refusal(action, self.state, step.arguments)
+        guard = self.evaluator.refusal(action, self.state, step.arguments)
         if guard is not None:
             raise GuardError(step, guard, len(self.steps))
-        self.before, self.state = self.state, self.concrete.after(action, self.state, step.arguments)
+        self.before, self.state = self.state, self.evaluator.after(action, self.state, step.arguments)
         self.steps.append(step)
 
 
-ALL, FEWER = Members(frozenset({0, 1, 2})), Members(frozenset({0, 1}))
+ALL, FEWER = VoterSets(frozenset({0, 1, 2})), VoterSets(frozenset({0, 1}))
 
 USUAL_OPERATION = (
     ActionStep("RequestPreVote", {"n": 2, "t": 1}),
@@ -110,8 +110,8 @@ def usual_operation(specification: Specification, when_appended: bool = False) -
     Raises GuardError if the specification disables a step.
     """
     universe = cluster(3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended)
-    concrete = Concrete(specification, universe)
-    run = Run(concrete, concrete.initial())
+    evaluator = Evaluator(specification, universe)
+    run = Run(evaluator, evaluator.initial())
     for step in USUAL_OPERATION:
         run.take(step)
         yield run

@@ -27,8 +27,8 @@ from raftproof.prove.safety.symbolic import (
 from raftproof.prove.safety.symbolic import State as SymbolicState
 from raftspec import raft
 from raftspec.logic import BOOLEAN, Action, Claim, Expression, ForAll, Function, Kind, Sort, Specification, Variable
-from raftspec.logic.evaluator import Concrete, State, Universe, Value, Values, premises_of, staged
-from raftspec.universe import Entry, Members, cluster
+from raftspec.logic.evaluator import Evaluator, State, Universe, Value, Values, premises_of, staged
+from raftspec.universe import Entry, VoterSets, cluster
 
 
 @dataclass(frozen=True)
@@ -42,12 +42,12 @@ class Size:
     numbers: int
     messages: int = 1
     entries: int = 4
-    configurations: tuple[Members, ...] = ()
+    configurations: tuple[VoterSets, ...] = ()
 
     def universe(self, entries: Sequence[Value] = (), when_appended: bool = False) -> Universe:
         """Return the universe, with room for numbers above all values in a state."""
         numbers = self.numbers + 2
-        fewer = tuple(Members(frozenset(range(voters))) for voters in range(self.servers, 0, -1))
+        fewer = tuple(VoterSets(frozenset(range(voters))) for voters in range(self.servers, 0, -1))
         configurations = self.configurations or fewer
         plain = cluster(self.servers, numbers, numbers, self.messages, 1, configurations, when_appended)
         return Universe({**plain.domains, raft.ENTRY: tuple(entries)} if entries else plain.domains, plain.constants)
@@ -218,13 +218,13 @@ class FiniteSearch:
 
     def _broken_at_first(self, obligations: Sequence[Obligation]) -> InductionCounterexample | None:
         """Return the initial state if it breaks the invariant."""
-        concrete = Concrete(self._specification, self._size.universe())
-        state = concrete.initial()
-        broken = concrete.broken(self._specification.invariants, state)
+        evaluator = Evaluator(self._specification, self._size.universe())
+        state = evaluator.initial()
+        broken = evaluator.broken(self._specification.invariants, state)
         if {obligation.claim.name for obligation in obligations}.isdisjoint(broken):
             return None
         return InductionCounterexample(
-            self._specification, concrete.universe, None, {}, state, state, tuple(broken), is_initial=True
+            self._specification, evaluator.universe, None, {}, state, state, tuple(broken), is_initial=True
         )
 
     def _limits(self) -> Iterable[Any]:
@@ -243,19 +243,19 @@ class FiniteSearch:
         """Convert a Z3 model to a minimal counterexample, if evaluation confirms it."""
         elements = self._elements(model)
         when_appended_ = element_of(model, self._encoding.state[raft.when_appended.name]())
-        concrete = Concrete(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
+        evaluator = Evaluator(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
         action, wanted = obligations[0].action, {obligation.claim.name for obligation in obligations}
         chosen = {v: element_of(model, c) for v, c in posed.constants[: len(action.parameters) if action else 0]}
         arguments = {v.name: elements[v.sort][number] if v.sort in elements else number for v, number in chosen.items()}
-        before = self._state(model, elements, concrete)
-        wanted.intersection_update(broken_by(concrete, action, arguments, before))
+        before = self._state(model, elements, evaluator)
+        wanted.intersection_update(broken_by(evaluator, action, arguments, before))
         if not wanted:
             return None
-        small = shrunk(before, lambda state: not wanted.isdisjoint(broken_by(concrete, action, arguments, state)))
-        after = concrete.after(action, small, arguments) if action else small
-        broken = broken_by(concrete, action, arguments, small)
+        small = shrunk(before, lambda state: not wanted.isdisjoint(broken_by(evaluator, action, arguments, state)))
+        after = evaluator.after(action, small, arguments) if action else small
+        broken = broken_by(evaluator, action, arguments, small)
         return InductionCounterexample(
-            self._specification, concrete.universe, action, arguments, small, after, tuple(broken)
+            self._specification, evaluator.universe, action, arguments, small, after, tuple(broken)
         )
 
     def _elements(self, model: Any) -> Mapping[Sort, Sequence[Value]]:
@@ -267,14 +267,14 @@ class FiniteSearch:
             entries.append(Entry(term, number, configurations[members], change))
         return {raft.QUORUM: self._finite.quorums, raft.ENTRY: entries, raft.CONFIGURATION: configurations}
 
-    def _state(self, model: Any, elements: Mapping[Sort, Sequence[Value]], concrete: Concrete) -> State:
+    def _state(self, model: Any, elements: Mapping[Sort, Sequence[Value]], evaluator: Evaluator) -> State:
         state: dict[str, Values] = {}
         for function in self._specification.state:
             values: dict[tuple[Value, ...], Value] = {}
             for numbers in self._finite.arguments(function):
                 number = element_of(model, self._encoding.state[function.name](*numbers))
                 value = elements[function.result][number] if function.result in elements else number
-                if value != concrete.default(function):
+                if value != evaluator.default(function):
                     values[numbers] = value
             state[function.name] = values
         return state
@@ -285,21 +285,21 @@ def state_claims(specification: Specification) -> tuple[Claim, ...]:
     return (*specification.invariants, *(derivation.claim for derivation in specification.derived))
 
 
-def broken_by(concrete: Concrete, action: Action | None, arguments: Mapping[str, Value], before: State) -> list[str]:
+def broken_by(evaluator: Evaluator, action: Action | None, arguments: Mapping[str, Value], before: State) -> list[str]:
     """Return the claims broken by an action, or by the state if there is no action.
 
     Return nothing if the state breaks an invariant or the action is disabled.
     """
-    specification = concrete.specification
-    if concrete.broken(state_claims(specification), before):
+    specification = evaluator.specification
+    if evaluator.broken(state_claims(specification), before):
         return []
     if action is None:
-        return concrete.broken(specification.safety, before)
-    if concrete.refusal(action, before, arguments) is not None:
+        return evaluator.broken(specification.safety, before)
+    if evaluator.refusal(action, before, arguments) is not None:
         return []
-    after = concrete.after(action, before, arguments)
-    broken = concrete.broken((*specification.invariants, *specification.safety), after)
-    return broken + concrete.broken(specification.steps, before, after)
+    after = evaluator.after(action, before, arguments)
+    broken = evaluator.broken((*specification.invariants, *specification.safety), after)
+    return broken + evaluator.broken(specification.steps, before, after)
 
 
 def shrunk(state: State, is_wanted: Callable[[State], bool]) -> State:

@@ -116,7 +116,7 @@ def every_action_happens(specification: Specification) -> Outcome:
         for run in chain(usual_operation(specification), usual_operation(specification, when_appended=True)):
             if run.state != run.before:
                 happened.add(run.steps[-1].action)
-            broken.update(run.concrete.broken(hypotheses, run.state))
+            broken.update(run.evaluator.broken(hypotheses, run.state))
     except (GuardError, SpecificationError, KeyError) as error:
         return replace(outcome, verdict="inconclusive", detail=f"the example execution is not possible: {error}")
     missing = [action.name for action in specification.actions if action.name not in happened]

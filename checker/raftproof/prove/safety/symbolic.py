@@ -11,7 +11,22 @@ from typing import Any, NamedTuple
 
 import z3
 
-from raftspec.logic import *
+from raftspec.logic import (
+    BOOLEAN,
+    Action,
+    Apply,
+    Assignment,
+    Call,
+    Constant,
+    Expression,
+    ForAll,
+    Function,
+    Operator,
+    Sign,
+    Sort,
+    Variable,
+    all_of,
+)
 
 State = Mapping[str, Callable[..., Any]]
 """The functions of a state by name."""

@@ -18,7 +18,7 @@ import pytest
 from raftproof.prove.export import TlcModel, tla_config, tla_module
 from raftproof.prove.export.tla import HINTS
 from raftspec.logic import Specification
-from raftspec.logic.evaluator import Concrete, State
+from raftspec.logic.evaluator import Evaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
 
@@ -40,7 +40,7 @@ class Search:
             model.servers, model.terms + 1, model.indexes + 1,
             configurations=model.configurations, when_appended=model.when_appended,
         )  # fmt: skip
-        self.concrete = Concrete(RAFT, universe)
+        self.evaluator = Evaluator(RAFT, universe)
         self.bounds = {
             function.name: model.bound(function.result.name)
             for function in RAFT.state
@@ -50,7 +50,7 @@ class Search:
         self.broken: set[str] = set()
         self.visited: set[Any] = set()
         self.depth = 0
-        frontier = self.new([self.concrete.initial()])
+        frontier = self.new([self.evaluator.initial()])
         while frontier:
             self.depth += 1
             frontier = self.new([after for state in frontier for after in self.successors(state)])
@@ -75,10 +75,10 @@ class Search:
     def successors(self, state: State) -> list[State]:
         found = []
         for action in RAFT.actions:
-            for values in product(*(self.concrete.universe.domain(p.sort) for p in action.parameters)):
+            for values in product(*(self.evaluator.universe.domain(p.sort) for p in action.parameters)):
                 arguments = {p.name: value for p, value in zip(action.parameters, values, strict=True)}
-                if self.concrete.refusal(action, state, arguments) is None:
-                    found.append(self.concrete.after(action, state, arguments))
+                if self.evaluator.refusal(action, state, arguments) is None:
+                    found.append(self.evaluator.after(action, state, arguments))
                     self.happened.add(action.name)
         return found
 

@@ -11,7 +11,7 @@ from raftproof.prove.safety.induction_text import counterexample_text
 from raftproof.prove.safety.obligations import Obligation, obligations
 from raftproof.prove.safety.portfolio import MEDIUM_RLIMIT, SHORT_RLIMIT, Portfolio, load_certificate
 from raftspec.logic import Claim
-from raftspec.logic.evaluator import Concrete
+from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
 from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant
 from tests.conftest import THOROUGH
@@ -61,10 +61,10 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert found.action.name == mutant.action
     assert set(found.broken) & set(mutant.breaks)
     assert f"In it {mutant.action}(" in counterexample_text(found)
-    concrete = Concrete(mutant.specification, found.universe)
-    assert concrete.broken(mutant.specification.invariants, found.before) == []
-    assert concrete.refusal(found.action, found.before, found.arguments) is None
-    assert concrete.after(found.action, found.before, found.arguments) == found.after
+    evaluator = Evaluator(mutant.specification, found.universe)
+    assert evaluator.broken(mutant.specification.invariants, found.before) == []
+    assert evaluator.refusal(found.action, found.before, found.arguments) is None
+    assert evaluator.after(found.action, found.before, found.arguments) == found.after
 
 
 @pytest.mark.thorough(but=["vote-twice", "change-two-servers"])

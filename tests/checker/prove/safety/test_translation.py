@@ -13,7 +13,7 @@ from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, Run
 from raftproof.prove.safety.finite import OF_ENTRIES, Finite, Size, state_claims
 from raftproof.prove.safety.symbolic import Scope
 from raftspec.logic import Function, Kind, Sort
-from raftspec.logic.evaluator import Concrete, State, Value
+from raftspec.logic.evaluator import Evaluator, State, Value
 from raftspec.proof import RAFT
 from raftspec.raft import CONFIGURATION, ENTRY, QUORUM, when_appended
 from raftspec.universe import cluster
@@ -22,9 +22,9 @@ from tests.conftest import cases
 
 SERVERS, NUMBERS, MESSAGES = 3, 4, 2
 CONFIGURATIONS = ALL, FEWER
-CONCRETE = Concrete(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS))
+EVALUATOR = Evaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS))
 ELEMENTS: Mapping[Sort, list[Value]] = {
-    sort: list(CONCRETE.universe.domain(sort)) for sort in (QUORUM, ENTRY, CONFIGURATION)
+    sort: list(EVALUATOR.universe.domain(sort)) for sort in (QUORUM, ENTRY, CONFIGURATION)
 }
 FINITE = Finite(Size(SERVERS, NUMBERS, MESSAGES, len(ELEMENTS[ENTRY]), CONFIGURATIONS))
 TABLES = FINITE.state(RAFT.functions)
@@ -43,8 +43,8 @@ def value_at(state: State, function: Function, numbers: tuple[Any, ...]) -> Any:
     """Return a function's value in a state, arguments and value being numbers of elements."""
     point = tuple(element(sort, number) for sort, number in zip(function.arguments, numbers, strict=True))
     if function.kind is Kind.CONSTANT:
-        return number_of(function.result, CONCRETE.universe.constants[function.name](*point))
-    return number_of(function.result, state[function.name].get(point, CONCRETE.default(function)))
+        return number_of(function.result, EVALUATOR.universe.constants[function.name](*point))
+    return number_of(function.result, state[function.name].get(point, EVALUATOR.default(function)))
 
 
 def known(state: State) -> Mapping[str, Callable[..., Any]]:
@@ -61,14 +61,14 @@ def known(state: State) -> Mapping[str, Callable[..., Any]]:
 def changed(state: State, random: Random) -> State:
     """Return the state with a value changed, so that claims may be false."""
     function = random.choice(RAFT.state)
-    point = tuple(random.choice(list(CONCRETE.universe.domain(sort))) for sort in function.arguments)
-    value = random.choice(list(CONCRETE.universe.domain(function.result)))
+    point = tuple(random.choice(list(EVALUATOR.universe.domain(sort))) for sort in function.arguments)
+    value = random.choice(list(EVALUATOR.universe.domain(function.result)))
     values = {at: old for at, old in state[function.name].items() if at != point}
-    return {**state, function.name: values if value == CONCRETE.default(function) else {**values, point: value}}
+    return {**state, function.name: values if value == EVALUATOR.default(function) else {**values, point: value}}
 
 
 def runs(seed: int, length: int) -> Iterator[Run]:
-    yield from Walker(CONCRETE, guided=0.9).walk(Random(seed), length)
+    yield from Walker(EVALUATOR, guided=0.9).walk(Random(seed), length)
 
 
 @pytest.mark.parametrize("seed", range(cases(10)))
@@ -78,7 +78,7 @@ def test_claims_are_true_of_the_same_states(seed: int) -> None:
     for run in islice(runs(seed, 60), None, None, 12):
         for state in (run.state, changed(run.state, random), changed(changed(run.state, random), random)):
             for claim in CLAIMS:
-                expected = CONCRETE.value(claim.formula, state)
+                expected = EVALUATOR.value(claim.formula, state)
                 assert FINITE.value(claim.formula, Scope(known(state))) is expected, claim.name
                 said.add(expected)
     assert said == {False, True}
@@ -102,10 +102,10 @@ def test_actions_lead_to_the_same_states(seed: int) -> None:
             for numbers in FINITE.arguments(function):
                 assert after[function.name](*numbers) == value_at(run.state, function, numbers), function.name
         for claim in RAFT.steps:
-            expected = CONCRETE.value(claim.formula, run.before, run.state)
+            expected = EVALUATOR.value(claim.formula, run.before, run.state)
             assert FINITE.value(claim.formula, Scope(known(run.before), after)) is expected, claim.name
         spoilt = changed(run.before, random)
-        may_happen = CONCRETE.refusal(action, spoilt, step.arguments) is None
+        may_happen = EVALUATOR.refusal(action, spoilt, step.arguments) is None
         assert FINITE.guard(action, scope_of(step, run.before)) is True
         assert FINITE.guard(action, scope_of(step, spoilt)) is may_happen
         seen.add(step.action)
@@ -128,4 +128,4 @@ def test_a_wrong_translation_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setitem(symbolic.OPERATORS, "<=", lambda a, b: a < b)  # type: ignore[arg-type]
     state = list(runs(0, 60))[-1].state
     said = {claim.name: FINITE.value(claim.formula, Scope(known(state))) for claim in CLAIMS}
-    assert any(said[claim.name] != CONCRETE.value(claim.formula, state) for claim in CLAIMS)
+    assert any(said[claim.name] != EVALUATOR.value(claim.formula, state) for claim in CLAIMS)

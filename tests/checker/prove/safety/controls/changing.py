@@ -4,7 +4,7 @@ from dataclasses import dataclass, replace
 
 from raftspec.logic import Action, Assignment, Expression, Function, Specification, SpecificationError
 from raftspec.proof import RAFT
-from raftspec.universe import Members
+from raftspec.universe import VoterSets
 
 
 @dataclass(frozen=True)
@@ -23,7 +23,7 @@ class Mutant:
     breaks: tuple[str, ...] = ()
     violates: str | None = None
     remark: str = ""
-    configurations: tuple[Members, ...] = ()
+    configurations: tuple[VoterSets, ...] = ()
 
 
 def mutant(

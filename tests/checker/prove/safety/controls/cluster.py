@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.prove.safety.executions import ActionStep, Run
 from raftproof.prove.safety.obligations import is_affected
 from raftspec.logic import Apply, Claim, Expression, Function, functions_in, parts
-from raftspec.logic.evaluator import Concrete, State, Value
+from raftspec.logic.evaluator import Evaluator, State, Value
 from raftspec.raft import (
     CONFIGURATION,
     ENTRY,
@@ -20,7 +20,7 @@ from raftspec.raft import (
     request_vote,
     term_of,
 )
-from raftspec.universe import Entry, Members
+from raftspec.universe import Entry, VoterSets
 
 
 @cache
@@ -39,7 +39,7 @@ def broken_by_last_step(run: Run, claims: Iterable[Claim]) -> list[str]:
 
     The others are as true as before the step.
     """
-    action = run.concrete.specification.action(run.steps[-1].action)
+    action = run.evaluator.specification.action(run.steps[-1].action)
     return broken(run, (claim for claim in claims if is_affected(functions_of(claim.formula), action)))
 
 
@@ -48,17 +48,17 @@ def broken(run: Run, claims: Iterable[Claim]) -> list[str]:
     found = []
     for claim in claims:
         state = run.before if speaks_of_after(claim.formula) else run.state
-        found += run.concrete.broken([claim], state, run.state)
+        found += run.evaluator.broken([claim], state, run.state)
     return found
 
 
 class Cluster(Run):
     """A run with typical sequences of actions. Servers are numbers."""
 
-    def __init__(self, concrete: Concrete, initial: State) -> None:
-        super().__init__(concrete, initial)
+    def __init__(self, evaluator: Evaluator, initial: State) -> None:
+        super().__init__(evaluator, initial)
         self.messages = 0
-        self.configurations: Sequence[Any] = concrete.universe.domain(CONFIGURATION)
+        self.configurations: Sequence[Any] = evaluator.universe.domain(CONFIGURATION)
 
     def perform(self, action: str, **arguments: Value) -> None:
         """Execute an action. Raises the errors of `Run.take`."""
@@ -66,7 +66,7 @@ class Cluster(Run):
 
     def now(self, function: Function, *arguments: Value) -> Value:
         """Return the current value of a function."""
-        return self.state[function.name].get(arguments, self.concrete.default(function))
+        return self.state[function.name].get(arguments, self.evaluator.default(function))
 
     def number(self, function: Function, *arguments: Value) -> int:
         """Return the current value of a numeric function."""
@@ -125,15 +125,15 @@ class Cluster(Run):
     def last_entry(self, n: int) -> Entry:
         """Return the last entry in a log; if it is empty, an entry with the first configuration."""
         index = self.number(last_index, n)
-        entry = self.now(log, n, index) if index else self.concrete.universe.domain(ENTRY)[0]
+        entry = self.now(log, n, index) if index else self.evaluator.universe.domain(ENTRY)[0]
         assert isinstance(entry, Entry)
         return entry
 
     def change(
-        self, n: int, members: Iterable[int] | Members, action: str = "ChangeConfiguration", **fields: int
+        self, n: int, members: Iterable[int] | VoterSets, action: str = "ChangeConfiguration", **fields: int
     ) -> None:
         """Append a configuration change to a leader's log. `fields` override those of the entry."""
-        members = members if isinstance(members, Members) else Members(frozenset(members))
+        members = members if isinstance(members, VoterSets) else VoterSets(frozenset(members))
         entry = Entry(self.number(current_term, n), 0, members, self.number(last_index, n) + 1)
         self.perform(action, n=n, e=entry._replace(**fields))
 
@@ -151,7 +151,7 @@ class Cluster(Run):
     def first_conflict(self, n: int, m: int) -> int:
         """Return the first index where a log differs from a message, else the one after its end."""
         last, length = self.number(append_last, m), self.number(last_index, n)
-        term = self.concrete.universe.constants[term_of.name]
+        term = self.evaluator.universe.constants[term_of.name]
         for index in range(self.number(append_prev, m) + 1, last + 1):
             if index > length or term(self.now(log, n, index)) != term(self.now(append_entry, m, index)):
                 return index

@@ -4,15 +4,15 @@ from collections.abc import Callable, Sequence
 
 from raftproof.prove.safety.executions import GuardError, Run
 from raftspec.logic import Claim, Specification, SpecificationError
-from raftspec.logic.evaluator import Concrete
+from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
-from raftspec.universe import Members, cluster
+from raftspec.universe import VoterSets, cluster
 from tests.checker.prove.safety.controls.changing import Mutant
 from tests.checker.prove.safety.controls.cluster import Cluster, broken, broken_by_last_step
 from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script
 
 
-def in_universe(specification: Specification, script: Script, configurations: Sequence[Members] = ()) -> Concrete:
+def in_universe(specification: Specification, script: Script, configurations: Sequence[VoterSets] = ()) -> Evaluator:
     """Return a specification in the universe of a script, by default with the script's configurations."""
     universe = cluster(
         script.servers,
@@ -23,12 +23,12 @@ def in_universe(specification: Specification, script: Script, configurations: Se
         configurations=configurations or script.configurations,
         when_appended=script.when_appended,
     )
-    return Concrete(specification, universe)
+    return Evaluator(specification, universe)
 
 
-def performed(script: Script, concrete: Concrete) -> Cluster:
+def performed(script: Script, evaluator: Evaluator) -> Cluster:
     """Run a script. Raises GuardError if the specification disables one of its actions."""
-    run = Cluster(concrete, {**concrete.initial(), **script.initial})
+    run = Cluster(evaluator, {**evaluator.initial(), **script.initial})
     script.moves(run)
     return run
 
@@ -46,7 +46,7 @@ def shortened(run: Run, is_kept: Callable[[Run], bool]) -> Run:
     position = len(run.steps) - 1
     while position >= 0:
         try:
-            shorter = Run(run.concrete, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
+            shorter = Run(run.evaluator, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
         except (GuardError, SpecificationError):
             shorter = None
         if shorter is not None and is_kept(shorter):
@@ -63,20 +63,20 @@ def counterexample(mutant: Mutant) -> Run | None:
     script = SCRIPTS.get(mutant.name)
     if script is None:
         return None
-    concrete = in_universe(mutant.specification, script, mutant.configurations)
+    evaluator = in_universe(mutant.specification, script, mutant.configurations)
     promise = [claim for claim in promises(RAFT) if claim.name == mutant.violates]
     invariants = [claim for claim in RAFT.invariants if claim.name in mutant.breaks]
 
     def is_kept(run: Run) -> bool:
         return bool(broken(run, promise)) == bool(promise) and first_broken(run, invariants) is not None
 
-    scripted = performed(script, concrete)
-    return shortened(Run(concrete, scripted.initial, scripted.steps), is_kept)
+    scripted = performed(script, evaluator)
+    return shortened(Run(evaluator, scripted.initial, scripted.steps), is_kept)
 
 
 def first_broken(run: Run, claims: Sequence[Claim]) -> int | None:
     """Return the number of steps until one of these claims is false, or None if all stay true."""
-    again = Run(run.concrete, run.initial)
+    again = Run(run.evaluator, run.initial)
     for position, step in enumerate(run.steps, 1):
         again.take(step)
         if broken_by_last_step(again, claims):

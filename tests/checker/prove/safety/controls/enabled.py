@@ -19,7 +19,7 @@ from raftspec.logic import (
     Variable,
     free_variables,
 )
-from raftspec.logic.evaluator import EMPTY, Bindings, Compiled, Concrete, Scope, State, Value
+from raftspec.logic.evaluator import EMPTY, Bindings, Compiled, Evaluator, Scope, State, Value
 
 Stage = Callable[[State, Bindings], Iterator[Bindings]]
 """Extends partial parameter bindings in every possible way."""
@@ -32,14 +32,14 @@ class Enabled:
     Unsent messages are interchangeable, so only the first one is offered for sending.
     """
 
-    concrete: Concrete
+    evaluator: Evaluator
     _plans: dict[str, tuple[Stage, ...]] = field(default_factory=dict)
 
     def steps(self, action: Action, state: State) -> Iterator[ActionStep]:
         """Yield the enabled steps of an action."""
         if action.name not in self._plans:
-            self._plans[action.name] = tuple(Planning(self.concrete, action).stages())
-        domains = {p.name: self.concrete.universe.domain(p.sort) for p in action.parameters}
+            self._plans[action.name] = tuple(Planning(self.evaluator, action).stages())
+        domains = {p.name: self.evaluator.universe.domain(p.sort) for p in action.parameters}
         for bindings in extended(self._plans[action.name], state, {}):
             if all(bindings[name] in domain for name, domain in domains.items()):
                 yield ActionStep(action.name, {name: bindings[name] for name in domains})
@@ -57,8 +57,8 @@ def extended(stages: Sequence[Stage], state: State, bindings: Bindings) -> Itera
 class Planning:
     """Orders the guards of an action into stages."""
 
-    def __init__(self, concrete: Concrete, action: Action) -> None:
-        self.concrete = concrete
+    def __init__(self, evaluator: Evaluator, action: Action) -> None:
+        self.evaluator = evaluator
         self.unknown = list(action.parameters)
         self.conjuncts = [part for guard in action.guard.values() for part in conjuncts_of(guard)]
 
@@ -88,7 +88,7 @@ class Planning:
         for conjunct in self.conjuncts:
             if self.is_known(conjunct):
                 self.conjuncts = [other for other in self.conjuncts if other is not conjunct]
-                return checked(self.concrete.compiled(conjunct))
+                return checked(self.evaluator.compiled(conjunct))
         return None
 
     def equation(self) -> Stage | None:
@@ -99,7 +99,7 @@ class Planning:
             for variable, other in (conjunct.operands, conjunct.operands[::-1]):
                 if isinstance(variable, Variable) and self.is_unknown(variable) and self.is_known(other):
                     self.settle({variable.name})
-                    return equated(variable, self.concrete, self.concrete.compiled(other))
+                    return equated(variable, self.evaluator, self.evaluator.compiled(other))
         return None
 
     def relation(self) -> Stage | None:
@@ -111,7 +111,7 @@ class Planning:
             if new and all(self.is_unknown(operand) or self.is_known(operand) for operand in conjunct.operands):
                 names = {operand.name for operand in new if isinstance(operand, Variable)}
                 self.settle(names)
-                return joined(conjunct, names, self.concrete)
+                return joined(conjunct, names, self.evaluator)
         return None
 
     def unsent(self) -> Stage | None:
@@ -123,7 +123,7 @@ class Planning:
             variable = relation.operands[0]
             if len(relation.operands) == 1 and isinstance(variable, Variable) and self.is_unknown(variable):
                 self.settle({variable.name})
-                domain = self.concrete.universe.domain(variable.sort)
+                domain = self.evaluator.universe.domain(variable.sort)
                 return first_without(relation.function.name, variable.name, domain)
         return None
 
@@ -131,7 +131,7 @@ class Planning:
         """Return a stage that tries all values of the next parameter."""
         variable = self.unknown[0]
         self.settle({variable.name})
-        domain = self.concrete.universe.domain(variable.sort)
+        domain = self.evaluator.universe.domain(variable.sort)
         return lambda state, bindings: ({**bindings, variable.name: value} for value in domain)
 
 
@@ -149,9 +149,9 @@ def checked(condition: Compiled) -> Stage:
     return lambda state, bindings: iter((bindings,) if condition(Scope(state, EMPTY, bindings)) else ())
 
 
-def equated(variable: Variable, concrete: Concrete, value_of: Compiled) -> Stage:
+def equated(variable: Variable, evaluator: Evaluator, value_of: Compiled) -> Stage:
     """Return a stage that binds a parameter to the value of an expression, if in its domain."""
-    name, domain = variable.name, concrete.universe.domain(variable.sort)
+    name, domain = variable.name, evaluator.universe.domain(variable.sort)
 
     def stage(state: State, bindings: Bindings) -> Iterator[Bindings]:
         value = value_of(Scope(state, EMPTY, bindings))
@@ -161,7 +161,7 @@ def equated(variable: Variable, concrete: Concrete, value_of: Compiled) -> Stage
     return stage
 
 
-def joined(relation: Apply, names: set[str], concrete: Concrete) -> Stage:
+def joined(relation: Apply, names: set[str], evaluator: Evaluator) -> Stage:
     """Return a stage that binds parameters to the tuples in a relation."""
     function = relation.function
     if function.result != BOOLEAN:
@@ -169,7 +169,7 @@ def joined(relation: Apply, names: set[str], concrete: Concrete) -> Stage:
     operands = [
         (operand.name, None)
         if isinstance(operand, Variable) and operand.name in names
-        else ("", concrete.compiled(operand))
+        else ("", evaluator.compiled(operand))
         for operand in relation.operands
     ]
 

@@ -46,7 +46,7 @@ from raftspec.raft import (
     votes_granted,
     writes,
 )
-from raftspec.universe import Members
+from raftspec.universe import VoterSets
 from tests.checker.prove.safety.controls.changing import (
     Mutant,
     mutant,
@@ -86,7 +86,7 @@ SAME_TERM = "the message is of the server's term"
 KNEW_AS_MUCH = "the new commit index is at most the old one"
 
 
-class Halves(Members):
+class Halves(VoterSets):
     """A configuration of which half of the voters are a quorum."""
 
     __slots__ = ()
@@ -95,13 +95,13 @@ class Halves(Members):
         return 2 * len(self.voters & servers) >= len(self.voters)
 
 
-class Union(Members):
+class Union(VoterSets):
     """A configuration of which a majority of all voters is a quorum, even in joint consensus."""
 
     __slots__ = ()
 
     def is_quorum(self, servers: frozenset[int]) -> bool:
-        return Members(self.voters | self.outgoing).is_quorum(servers)
+        return VoterSets(self.voters | self.outgoing).is_quorum(servers)
 
 
 # Mutants by topic

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from raftspec.logic.evaluator import State
-from raftspec.universe import Entry, Members
+from raftspec.universe import Entry, VoterSets
 from tests.checker.prove.safety.controls.cluster import Cluster
 
 
@@ -21,7 +21,7 @@ class Script:
     moves: Callable[[Cluster], None]
     servers: int = 3
     initial: State = field(default_factory=dict)
-    configurations: tuple[Members, ...] = ()
+    configurations: tuple[VoterSets, ...] = ()
     when_appended: bool = False
 
 
@@ -706,8 +706,8 @@ def change_of_any_term(run: Cluster) -> None:
     run.change(1, (1, 2), term=1)
 
 
-def voters(*sets: Iterable[int]) -> tuple[Members, ...]:
-    return tuple(Members(frozenset(servers)) for servers in sets)
+def voters(*sets: Iterable[int]) -> tuple[VoterSets, ...]:
+    return tuple(VoterSets(frozenset(servers)) for servers in sets)
 
 
 FEWER, MORE = voters((0, 1, 2), (0, 1), (0,), (1, 2)), voters((0,), (0, 1), (0, 1, 2))

@@ -10,7 +10,7 @@ from random import Random
 
 from raftproof.prove.safety.executions import ActionStep, Run
 from raftspec.logic import Action, Expression, Specification, SpecificationError, all_of, for_all
-from raftspec.logic.evaluator import Concrete, State
+from raftspec.logic.evaluator import Evaluator, State
 from raftspec.raft import commit, commit_index, current_term, last, last_index, match_index, n, p, prev, t
 from tests.checker.prove.safety.controls.enabled import Enabled
 
@@ -62,19 +62,19 @@ class Walker:
     Steps that change nothing or leave the universe are skipped.
     """
 
-    concrete: Concrete
+    evaluator: Evaluator
     guided: float = 0.0
     _any: Enabled = field(init=False)
     _sensible: Enabled = field(init=False)
 
     def __post_init__(self) -> None:
-        object.__setattr__(self, "_any", Enabled(self.concrete))
-        guide = Concrete(sensible(self.concrete.specification), self.concrete.universe)
+        object.__setattr__(self, "_any", Enabled(self.evaluator))
+        guide = Evaluator(sensible(self.evaluator.specification), self.evaluator.universe)
         object.__setattr__(self, "_sensible", Enabled(guide))
 
     def walk(self, random: Random, length: int, initial: State | None = None) -> Iterator[Run]:
         """Yield one run after each of its steps: at most `length`, fewer if no step is enabled."""
-        run = Run(self.concrete, initial or self.concrete.initial())
+        run = Run(self.evaluator, initial or self.evaluator.initial())
         for _ in range(length):
             is_guided = random.random() < self.guided
             if not ((is_guided and self.advance(run, random, self._sensible)) or self.advance(run, random, self._any)):
@@ -83,7 +83,7 @@ class Walker:
 
     def advance(self, run: Run, random: Random, enabled: Enabled) -> bool:
         """Take a random step; return whether there was one."""
-        actions = enabled.concrete.specification.actions
+        actions = enabled.evaluator.specification.actions
         weights = [WEIGHTS.get(a.name, 1.0) if enabled is self._sensible else 1.0 for a in actions]
         for action in shuffled(actions, weights, random):
             steps = list(enabled.steps(action, run.state))
