@@ -16,8 +16,9 @@ from raftproof.cli.output import progress_on_stderr, require_writable, write_doc
 from raftproof.errors import FormatError, UsageError
 from raftproof.history import UNKNOWN, HistoryJudgement
 from raftproof.history.catalogue import FORMATS, MODELS
-from raftproof.history.judge import MAX_CONFIGURATIONS, ValueText, judge_history
-from raftproof.history.transactions import ISOLATION_LEVELS
+from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
+from raftproof.history.loading import ValueText
+from raftproof.history.models.transactions import ISOLATION_LEVELS
 from raftproof.judgement import Judgement, document_of
 from raftproof.report.history_picture import page, require_picture
 from raftproof.report.history_picture import picture as picture_of

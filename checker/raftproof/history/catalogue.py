@@ -12,7 +12,7 @@ from raftproof.history.formats.json_lines import json_text, json_value, read_jso
 from raftproof.history.models import workloads
 from raftproof.history.models.base import KeyValue, Model, Register
 from raftproof.history.models.etcd import Etcd
-from raftproof.history.transactions import ListAppend, MultiRegister, ReadWriteRegister
+from raftproof.history.models.transactions import ListAppend, MultiRegister, ReadWriteRegister
 from raftproof.history.values import text_of
 from raftproof.lines import Lines
 

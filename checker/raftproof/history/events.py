@@ -87,12 +87,27 @@ class ClientCall:
         return f"process {process_text(self.process)}: {self.summary}{' (may be stale)' if self.is_stale else ''}"
 
     @property
+    def end(self) -> int:
+        """The position of the completion, of an operation that is known to have one."""
+        assert self.completed is not None
+        return self.completed
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether the operation was only acknowledged, without a result."""
+        return self.result is None and self.operation.function in SILENT
+
+    @property
+    def lines(self) -> str:
+        """The lines of the invocation and the completion as text."""
+        return f"lines {self.line}-{self.completion_line}" if self.completion_line else f"line {self.line}-"
+
+    @property
     def summary(self) -> str:
         """The request and its result as text."""
         if self.operation.function == "txn" and isinstance(self.result, tuple):
             return f"txn {short_text(self.result)}"  # the result repeats the request
-        is_silent = self.result is None and self.operation.function in SILENT
-        return str(self.operation) if is_silent else f"{self.operation} -> {short_text(self.result)}"
+        return str(self.operation) if self.is_silent else f"{self.operation} -> {short_text(self.result)}"
 
 
 def process_text(process: Hashable) -> str:

@@ -1,44 +1,40 @@
-"""`judge_history`: judge whether a history is linearizable, or has another consistency."""
+"""`judge_history`: judge whether a history is linearizable, or has another consistency.
 
-import os
+After the history is loaded, three checks follow. The first that fails gives the verdict:
+
+1. The model looks for *anomalies*: violations that need no search for a linearization. They are rejected.
+2. The search looks for a linearization of each group of keys. If there is none, the rejection is explained.
+3. The model checks that the history has *evidence*. A dead cluster violates nothing, but is inconclusive.
+"""
+
 import time
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
-from functools import partial
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
 from raftproof.budget import Budget, LimitError, Limits, Progress
-from raftproof.errors import FormatError, UsageError
-from raftproof.history.catalogue import ALIASES, FORMATS, MODELS, format_of, require_names
+from raftproof.errors import UsageError
+from raftproof.history.catalogue import require_names
+from raftproof.history.details import anomaly_rejection, details, limit_text, search_rejection
 from raftproof.history.events import (
-    NO_OPERATIONS,
-    SILENT,
     UNKNOWN,
-    ClientCall,
     ClientEvent,
     ClientHistory,
-    Unknown,
     in_order_of_time,
     numbered,
-    paired,
-    process_text,
 )
 from raftproof.history.explanation import (
-    Explanation,
     LimitedSearcher,
     explain,
     first_impossible,
     initial_value_advice,
 )
-from raftproof.history.formats.jepsen import shortened
-from raftproof.history.formats.json_lines import READS
-from raftproof.history.linearizability import HistoryPart, ModelSteps, SearchResult, parts_of, search_all
-from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, SingleValueModel
-from raftproof.history.refusals import Refusal, refusal_of
-from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
-from raftproof.judgement import Judgement, Rejection
-from raftproof.lines import open_lines
+from raftproof.history.linearizability import ModelSteps, SearchResult, search_all
+from raftproof.history.loading import load
+from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Model
+from raftproof.history.parts import HistoryPart, parts_of
+from raftproof.history.result import HistoryJudgement, JudgedPart
 
 MAX_CONFIGURATIONS = 2_000_000
 """Limit for a search. Most histories need thousands."""
@@ -46,32 +42,13 @@ MAX_CONFIGURATIONS = 2_000_000
 MAX_EXPLANATION_STEPS = 500_000
 """Limit in configurations and operations for explaining a rejection."""
 
-MAX_STATES, MAX_OPERATIONS = 5, 20
-"""Maximum number of states (or keys), and of operations, in each list of a report."""
+STEPS_PER_CHECK = 1024
+"""Steps of a search for anomalies between two checks of the limits of time and memory."""
 
 ASSUMPTIONS = (
     "the events happened in the order of their lines",
     "operations of unknown outcome took effect at any time after their invocation, or never",
 )
-
-
-JudgedPart = tuple[HistoryPart, SearchResult]
-
-
-@dataclass(frozen=True, kw_only=True)
-class HistoryJudgement(Judgement):
-    """A judgement with the model for this history, the separately searched parts, and the explanation of a reject."""
-
-    model: Model = field(repr=False, compare=False)
-    history: ClientHistory = field(repr=False, compare=False)
-    consistency: str = LINEARIZABLE
-    parts: tuple[JudgedPart, ...] = field(default=(), repr=False, compare=False)
-    explanation: Explanation | None = field(default=None, repr=False, compare=False)
-    anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
-
-
-class ValueText(str):
-    """An initial value that is written in the format of its history."""
 
 
 def judge_history(
@@ -90,27 +67,60 @@ def judge_history(
 ) -> HistoryJudgement:
     """Judge whether a history is linearizable (Herlihy & Wing 1990), or has another of its model's `consistencies`.
 
-    `source` is a file in one of the `FORMATS` ("-" is stdin), the folder of a test of Jepsen, or the events themselves.
-    `model` is the name of one in `MODELS`, or a `Model` of your own; by default that of the format. `initial` is the
-    initial value of the store, or of each key. With `shrink`, a rejection has a minimal set of contradicting outcomes.
-    `independent` says whether Jepsen's values are pairs [key value]; by default, the history shows it.
-    The answer is inconclusive if the search exceeds `max_configurations` or `max_seconds`, or the whole process
-    `max_memory` bytes. It is also inconclusive if the history has no evidence, as when all operations timed out.
+    Args:
+        source: A file (maybe with gzip; "-" is stdin), the folder of a Jepsen test, or the events themselves.
+        format: The name of one of the `FORMATS`. By default, the first line decides.
+        model: The name of one of the `MODELS`, or a `Model` of your own. By default, that of the format.
+        consistency: One of the model's `consistencies`. By default, the strongest.
+        initial: The initial value of the store, or of each key.
+        independent: Whether Jepsen's values are pairs [key value]. By default, the history shows it.
+        shrink: Whether to find a minimal set of contradicting operations for a rejection.
+        max_configurations: The limit of the search's size; None for no limit.
+        max_seconds: The limit of its time.
+        max_memory: The limit of the whole process, in bytes.
+        progress: Called regularly during a long search.
 
-    Raises FormatError for an invalid history, UsageError for an unknown format, model or consistency.
+    Returns:
+        The verdict "accept", "reject" or "inconclusive", with its reasons. It is inconclusive at a limit, and if the
+        history has no evidence, as when all operations timed out.
+
+    Raises:
+        FormatError: The history cannot be read, is invalid, or has operations of another model.
+        UsageError: The format, model or consistency is unknown, or a limit is invalid.
+        ModelError: A model of your own has a state that is not hashable, or a read that changes the state.
+
+    Example:
+        >>> events = [
+        ...     ClientEvent("invoke", 0, "write", value=1),
+        ...     ClientEvent("ok", 0, "write"),
+        ...     ClientEvent("invoke", 1, "read"),
+        ...     ClientEvent("ok", 1, "read", result=None),
+        ... ]
+        >>> judgement = judge_history(events, model="register")
+        >>> judgement.verdict
+        'reject'
+        >>> print(judgement.impossible)
+        process 1: read -> nil
     """
     start = time.monotonic()
     require_names(format, model)
     limits = Limits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
-    history, form, model = read(source, format, model, initial, independent)
-    model = fitted(model, history, line_of_initial=1 if initial is UNKNOWN else 0)
-    if (consistency := consistency or model.consistencies[0]) not in model.consistencies:
+    loaded = load(source, format, model, initial, independent)
+    judge = HistoryJudge(Budget(limits, progress), max_configurations, loaded.format.text)
+    judgement = judge.decide(blank_judgement(loaded.history, loaded.model, consistency), shrink)
+    return replace(judgement, details=dict(details(judgement)), seconds=time.monotonic() - start)
+
+
+def blank_judgement(history: ClientHistory, model: Model, consistency: str | None) -> HistoryJudgement:
+    """Return the judgement of a history in which no check finds a fault. Raises UsageError."""
+    consistency = consistency or model.consistencies[0]
+    if consistency not in model.consistencies:
         expected = ", ".join(model.consistencies)
         raise UsageError(f"invalid consistency {consistency!r} for the model {model.name}: expected {expected}")
     aim = {LINEARIZABLE: "linearizability", INVARIANTS: "its invariants only"}.get(consistency, consistency)
-    judgement = HistoryJudgement(
+    return HistoryJudgement(
         subject=history.name,
         checked=len(history.calls),
         unit="operations",
@@ -121,90 +131,102 @@ def judge_history(
         history=history,
         consistency=consistency,
     )
-    decide = partial(
-        decided, budget=Budget(limits, progress), max_configurations=max_configurations, text=FORMATS[form].text
-    )
-    result = decide(judgement, shrink=shrink)
-    if not result.why and (by_time := in_order_of_time(history)):
-        other = decide(replace(judgement, history=by_time), shrink=False)
-        if not other.why and other.verdict != result.verdict:
-            why = f"the times go back: {result.verdict} in the order of the lines, {other.verdict} in that of the times"
-            result = replace(judgement, checked=0, why=f"{why}; sort the events, or give each an :index")
-    return replace(result, details=dict(details(result)), seconds=time.monotonic() - start)
 
 
-def decided(
-    judgement: HistoryJudgement,
-    budget: Budget,
-    max_configurations: int | None,
-    text: Callable[[Any], str],
-    shrink: bool,
-) -> HistoryJudgement:
-    """Return a judgement with the answer for its history."""
-    model = judgement.model
-    history = with_stale_reads_moved(judgement.history, model)
-    parts = parts_of(model, history.calls)
-    judgement = with_anomaly(replace(judgement, history=history), parts, budget, max_configurations)
-    if judgement.is_accepted and model.needs_search and judgement.consistency == LINEARIZABLE:
-        judgement = with_search(judgement, parts, budget, max_configurations, text, shrink)
-    if judgement.is_accepted and (why := model.lacks_evidence(history, judgement.consistency)):
-        judgement = replace(judgement, checked=0, why=why)
-    return judgement
+@dataclass(frozen=True)
+class HistoryJudge:
+    """The checks, with their common limits. Each takes a judgement that accepts, and returns it with its findings.
 
+    `value_text` writes a value in the format of the history, for advice that the user can copy.
+    """
 
-def read(
-    source: str | Path | Iterable[ClientEvent],
-    form: str | None,
-    model: str | Model | None,
-    initial: Any,
-    independent: bool | None,
-) -> tuple[ClientHistory, str, Model]:
-    """Return a history, its format and its model."""
-    if isinstance(source, str | Path):
-        with open_lines(str(Path(source, "history.edn") if os.path.isdir(source) else source)) as lines:
-            if not lines.peek():
-                raise lines.error(NO_OPERATIONS, 0)
-            history, given, form = ClientHistory(lines.name, independent=independent), form, form or format_of(lines)
-            history.assumptions += [] if given else [f"the format {form}, because of the first line"]
-            model = model_of(model, form)
-            try:
-                paired(history, with_refusals(FORMATS[form].read(lines, history), model, history))
-            except FormatError as error:
-                raise lines.error(error.what + ("" if given else f" (read as --format {form})"), error.line) from None
-    else:
-        events = (replace(e, value=to_hashable(e.value), result=to_hashable(e.result)) for e in source)
-        history = ClientHistory("events")
-        form = form or "edn"
-        model = model_of(model, form)
-        paired(history, with_refusals(events, model, history))
-        if not history.events:
-            raise FormatError(history.name, 0, NO_OPERATIONS)
-    if initial is not UNKNOWN:
+    budget: Budget
+    max_configurations: int | None
+    value_text: Callable[[Any], str]
+
+    def decide(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
+        """Return the answer for a history.
+
+        If its times contradict the order of its lines, either may be wrong. Then both orders must give one verdict.
+        """
+        by_line = self._check_all(blank, shrink)
+        sorted_history = None if by_line.why else in_order_of_time(blank.history)
+        if sorted_history is None:
+            return by_line
+        by_time = self._check_all(replace(blank, history=sorted_history), shrink=False)
+        if by_time.why or by_time.verdict == by_line.verdict:
+            return by_line
+        why = (
+            f"the times go back: {by_line.verdict} in the order of the lines, {by_time.verdict} in that of the times; "
+            "sort the events, or give each an :index"
+        )
+        return replace(blank, checked=0, why=why)
+
+    def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
+        model = blank.model
+        history = with_stale_reads_moved(blank.history, model)
+        parts = parts_of(model, history.calls)
+        judgement = self._check_anomalies(replace(blank, history=history), parts)
+        if judgement.is_accepted and model.needs_search and judgement.consistency == LINEARIZABLE:
+            judgement = self._check_linearizability(judgement, parts, shrink)
+        if judgement.is_accepted:
+            why = model.lacks_evidence(history, judgement.consistency)
+            if why:
+                return replace(judgement, checked=0, why=why)
+        return judgement
+
+    def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:
+        steps = 0
+
+        def count(more: int) -> None:
+            nonlocal steps
+            steps += more
+            if self.max_configurations and steps > self.max_configurations:
+                raise LimitError(f"max_configurations={self.max_configurations}")
+            if steps % STEPS_PER_CHECK < more:  # a multiple was passed
+                self.budget.require_within_limits(steps, 0, 0, judgement.checked)
+
         try:
-            history.initial = FORMATS[form].value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
-        except ValueError as error:
-            problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
-            raise FormatError(history.name, 0, problem) from error
-    return history, form, model
+            for part in parts:
+                for anomaly in judgement.model.anomalies(part.calls, judgement.consistency, count):
+                    rejection = anomaly_rejection(anomaly, judgement.consistency)
+                    return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
+        except LimitError as limit:
+            return replace(judgement, checked=0, why=f"stopped at {limit}")
+        return judgement
 
+    def _check_linearizability(
+        self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], shrink: bool
+    ) -> HistoryJudgement:
+        model = judgement.model
+        steps = ModelSteps(model)
+        results = self._search(parts, steps, guide=model.guided(judgement.history.calls))
+        judged = tuple(map(JudgedPart, parts, results))
+        decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
+        rejected = [each for each in judged if each.found.linearizable is False]
+        if not rejected:
+            return replace(judgement, parts=judged, checked=len(decided), why=limit_text(judged, model))
 
-def model_of(model: str | Model | None, form: str) -> Model:
-    if isinstance(model, Model):
-        return model
-    name = model or FORMATS[form].model
-    return MODELS[ALIASES.get(name, name)](form)
+        searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
+        impossible = [first_impossible(part, found, searcher) for part, found in rejected]
+        first = min(impossible, key=lambda explanation: explanation.position)
+        advice = initial_value_advice(first.part, parts, model, self.value_text, self.budget, self.max_configurations)
+        return replace(
+            judgement,
+            parts=judged,
+            checked=sum(call.completed is not None and call.completed < first.position for call in decided),
+            rejection=search_rejection(first, model, advice),
+            explanation=explain(first, searcher) if shrink else first,
+        )
 
-
-def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHistory) -> Iterator[ClientEvent]:
-    """Yield the events, with a result in place of each failure whose reason shows the state of the store."""
-    results = model.refusals()
-    for event in events:
-        refusal = refusal_of(event.error) if event.type == "fail" else None
-        if refusal and (event.function, refusal) in results:
-            history.refused += 1
-            yield replace(event, type="ok", result=results[event.function, refusal])
-        else:
-            yield event
+    def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:
+        """Search all parts. A guide allows fewer steps than the model, so it is faster, but it can only accept."""
+        groups = [part.calls for part in parts]
+        if guide:
+            results = search_all(groups, ModelSteps(guide), self.budget, self.max_configurations)
+            if all(found.linearizable for found in results):
+                return results
+        return search_all(groups, steps, self.budget, self.max_configurations)
 
 
 def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistory:
@@ -215,201 +237,7 @@ def with_stale_reads_moved(history: ClientHistory, model: Model) -> ClientHistor
     stale = [call for call in history.calls if call.is_stale and call.completed is not None]
     if not stale:
         return history
-    positions = dict(zip((read.number for read in stale), model.earliest_positions(stale, history.calls), strict=True))
+    earliest = model.earliest_positions(stale, history.calls)
+    positions = {read.number: position for read, position in zip(stale, earliest, strict=True)}
     calls = (replace(call, invoked=positions.get(call.number, call.invoked)) for call in history.calls)
     return replace(history, calls=numbered(calls))
-
-
-def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
-    """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
-    for line, problem in unsupported(model, history):
-        others = [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
-        advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
-        raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
-    try:
-        return model.fitted(history)
-    except FormatError:
-        raise
-    except ValueError as error:
-        raise FormatError(history.name, line_of_initial, f"invalid initial value: {error}") from error
-
-
-def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
-    """Yield the line and the problem of the first operation that a model does not support.
-
-    If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
-    """
-    written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
-    for call in (*history.calls, *history.failed):
-        if call.operation.function not in model.functions:
-            yield call.line, f"it does not support the operation {call.operation.function!r}"
-        try:
-            model.check(call.operation, call.result)
-            require_nothing_ignored(model, call)
-        except ValueError as error:
-            yield call.completion_line or call.line, str(error)
-        value: Any = call.operation.value
-        is_pair = call.operation.function == "cas" and isinstance(value, tuple)
-        written.update(map(type, value if is_pair else (value,)))
-    for call in history.calls:
-        value = model.seen(call.operation, call.result)
-        if isinstance(value, COLLECTIONS) and type(value) not in written:
-            yield call.completion_line, f"it does not support the result {shortened(text_of(value))} without its write"
-
-
-def require_nothing_ignored(model: Model, call: ClientCall) -> None:
-    """Raise ValueError if an operation has an argument or a result at which the model does not look."""
-    function = call.operation.function
-    value = call.operation.value
-    if function in model.without_value and value is not None:
-        raise ValueError(f"expected no value of {function}, not {short_text(value)}")
-    if call.is_stale and function not in READS and not model.is_read(call.operation, UNKNOWN):
-        raise ValueError(f"only a read may be stale, not {function}")
-    has_result = not isinstance(call.result, Refusal | Unknown | None)
-    is_acknowledgement = call.result is True or (name_of(call.result) or "").lower() == "ok" or same(call.result, value)
-    if function in model.blind and has_result and not is_acknowledgement:
-        raise ValueError(f"expected no result of {function}, not {short_text(call.result)}")
-
-
-def with_anomaly(
-    judgement: HistoryJudgement, parts: Sequence[HistoryPart], budget: Budget, max_configurations: int | None
-) -> HistoryJudgement:
-    steps = 0
-
-    def count(more: int) -> None:
-        nonlocal steps
-        steps += more
-        if max_configurations and steps > max_configurations:
-            raise LimitError(f"max_configurations={max_configurations}")
-        if steps % 1024 < more:
-            budget.require_within_limits(steps, 0, 0, judgement.checked)
-
-    try:
-        for part in parts:
-            for anomaly in judgement.model.anomalies(part.calls, judgement.consistency, count):
-                call = max(anomaly.calls, key=lambda call: call.completed or 0)
-                where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
-                rejection = Rejection(where, call_line(call), judgement.consistency, anomaly.reason)
-                return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
-    except LimitError as limit:
-        return replace(judgement, checked=0, why=f"stopped at {limit}")
-    return judgement
-
-
-def with_search(
-    judgement: HistoryJudgement,
-    parts: Sequence[HistoryPart],
-    budget: Budget,
-    max_configurations: int | None,
-    text: Callable[[Any], str],
-    shrink: bool,
-) -> HistoryJudgement:
-    model, steps = judgement.model, ModelSteps(judgement.model)
-    groups, guide = [part.calls for part in parts], model.guided(judgement.history.calls)
-    results = search_all(groups, ModelSteps(guide), budget, max_configurations) if guide else []
-    if not (guide and all(found.linearizable for found in results)):
-        results = search_all(groups, steps, budget, max_configurations)
-    judged = tuple(zip(parts, results, strict=True))
-    explaining = LimitedSearcher(steps, budget, MAX_EXPLANATION_STEPS)
-    decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
-    if impossible := [
-        first_impossible(part, found, explaining) for part, found in judged if found.linearizable is False
-    ]:
-        first = min(impossible, key=lambda event: event.position)
-        advice = initial_value_advice(first.part, parts, model, text, budget, max_configurations)
-        return replace(
-            judgement,
-            parts=judged,
-            checked=sum(call.completed is not None and call.completed < first.position for call in decided),
-            rejection=rejection_of(first, model, advice),
-            explanation=explain(first, explaining) if shrink else first,
-        )
-    why = ""
-    if inconclusive := [(part, found) for part, found in judged if found.linearizable is None]:
-        part, found = inconclusive[0]
-        why = f"stopped at {found.why}" + (f" at {keys_text(part)}" if keys_text(part) else "")
-        why += f", {len(inconclusive)} of {len(judged)} keys are inconclusive" if len(inconclusive) > 1 else ""
-        why += "; the invariants hold (--consistency invariants)" if INVARIANTS in model.consistencies else ""
-    return replace(judgement, parts=judged, checked=len(decided), why=why)
-
-
-# The report
-
-
-def rejection_of(explanation: Explanation, model: Model, advice: str) -> Rejection:
-    call, states = explanation.call, [model.show(state) for state in explanation.found.states(model)]
-    others = " or others" if len(states) > MAX_STATES else ""
-    key = f", {keys_text(explanation.part)}" if keys_text(explanation.part) else ""
-    return Rejection(
-        where=f"line {call.completion_line}{key}: {call.operation} by process {process_text(call.process)}",
-        event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",
-        rule="linearizability",
-        reason="no order of the operations that respects real time explains this outcome"
-        + (f"; {advice}" if advice else ""),
-        before={"state": " or ".join(states[:MAX_STATES]) + others},
-        after={
-            "result": "done" if call.result is None and call.operation.function in SILENT else short_text(call.result)
-        },
-    )
-
-
-def keys_text(part: HistoryPart) -> str:
-    """Return the names of a part's keys; "" for a store without keys, or all of them."""
-    if part.keys in ((), (None,)):
-        return ""
-    names = ", ".join(map(text_of, part.keys[:MAX_STATES]))
-    return ("key " if len(part.keys) == 1 else "keys ") + names + (", ..." if len(part.keys) > MAX_STATES else "")
-
-
-def details(judgement: HistoryJudgement) -> Iterator[tuple[str, Any]]:
-    history, model, judged, explanation = judgement.history, judgement.model, judgement.parts, judgement.explanation
-    if anomaly := judgement.anomaly:
-        yield "operations of the anomaly", call_lines(anomaly.calls)
-        yield from [("dependencies", anomaly.cycle)] if anomaly.cycle else []
-    if explanation:
-        yield from explanation_details(explanation)
-    keys, sizes = {key for part, _ in judged for key in part.keys} - {None}, [len(part.calls) for part, _ in judged]
-    yield "operations", len(history.calls) + len(history.failed)
-    if keys:
-        yield "keys", len(keys)
-    if model.together:
-        yield "judged together", model.together
-    elif len(judged) > 1:
-        yield "judged apart", f"{len(judged)} groups of keys, of at most {max(sizes)} operations"
-    at_the_end = f", {history.unfinished} of them without a completion" if history.unfinished else ""
-    yield "unknown outcome", f"{sum(call.completed is None for call in history.calls)}{at_the_end}"
-    yield "failed (no effect)", len(history.failed)
-    if history.refused:
-        yield "refused for a reason that shows the state, so judged as a result", history.refused
-    if stale := sum(call.is_stale for call in history.calls):
-        yield "reads that may return any earlier state", stale
-    yield from history.notes.items()
-    inconclusive = sum(found.linearizable is None for _, found in judged)
-    if inconclusive and explanation:
-        yield "keys that are inconclusive", inconclusive
-    if judged:
-        yield "configurations", sum(found.configurations for _, found in judged)
-
-
-def explanation_details(explanation: Explanation) -> Iterator[tuple[str, Any]]:
-    if explanation.is_first:
-        tried = f"with it, all {explanation.found.configurations:,} configurations were tried"
-        yield "first impossible event", f"the history up to the event before it has a linearization; {tried}"
-    else:
-        yield "impossible at the latest here", "a limit was reached before an earlier event could be excluded"
-    if needed := call_lines(explanation.needed):
-        yield "outcomes that contradict each other, for any outcomes of the other operations", needed
-        yield "can one of these be left out", "no" if explanation.is_minimal else "perhaps: a limit was reached"
-    order = explanation.found.order
-    more = ("...",) if len(order) > MAX_OPERATIONS else ()
-    yield f"longest order before it ({len(order)} operations)", (*more, *map(call_line, order[-MAX_OPERATIONS:]))
-
-
-def call_lines(calls: Sequence[ClientCall]) -> tuple[str, ...]:
-    more = ("...",) if len(calls) > MAX_OPERATIONS else ()
-    return *map(call_line, sorted(calls, key=lambda call: call.invoked)[:MAX_OPERATIONS]), *more
-
-
-def call_line(call: ClientCall) -> str:
-    lines = f"lines {call.line}-{call.completion_line}" if call.completion_line else f"line {call.line}-"
-    return f"{call} ({lines})"

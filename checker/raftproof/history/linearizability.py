@@ -7,21 +7,22 @@ one that has not yet ("just in time", Lowe 2017); every open operation is then a
 The search has rounds: in the first, no operation of unknown outcome takes effect, in the second one, and so on. Each
 round is a depth-first search. These reductions keep it exact:
 
-- Parts without common keys are searched separately (P-compositionality, Horn & Kroening 2015).
+- Parts without common keys are searched separately (see `parts`).
 - An open read that is possible now takes effect at once: a linearization with the read at a later place is still one if
   the read is moved here. (This is not true for a write of the current value, which may change something later.)
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
 - If two configurations are equal except that one has used more operations of unknown outcome, it can do nothing that
   the other cannot. Because of the rounds, the other one is found first.
+
+Operations with a result are called *known*; the others, which timed out or crashed their client, *unknown*. Sets of
+operations are integers with a bit for each, because the search hashes and compares millions of them.
 """
 
 import math
 from bisect import bisect_left
-from collections import defaultdict
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
-from typing import Any
 
 from raftproof.budget import Budget
 from raftproof.errors import ModelError
@@ -29,55 +30,58 @@ from raftproof.history.events import ClientCall
 from raftproof.history.models.base import Model, State
 from raftproof.history.values import distinct
 
-CONFIGURATIONS_PER_CHECK = FIRST_TURN_SIZE = 1 << 8
-"""Configurations between two checks of the limits, and in the first turn of each part."""
+CONFIGURATIONS_PER_CHECK = 256
+"""Configurations between two checks of the limits of time and memory."""
 
-MAX_COMPARED = 64
+FIRST_TURN_SIZE = 256
+"""Configurations in the first turn of each part. Later turns double."""
+
+MAX_FURTHEST = 64
 """Number of configurations at the furthest event that are kept for the report."""
 
+INITIAL_STATE = 0
+"""The number of the model's initial state."""
+
 IMPOSSIBLE = -1
-"""In place of the number of a state."""
-
-Configuration = tuple[int, int, int, int, Any, Any]
-"""Number of completions passed; open operations, a bit for each following completion; number of the state; used
-operations of unknown outcome, as bits; the operation that took effect last; the configuration before that."""
+"""In place of the number of a state: the model does not allow the step."""
 
 
-@dataclass(frozen=True)
-class HistoryPart:
-    """Operations that are judged together, and their keys. Empty `keys` means all keys."""
+@dataclass(slots=True, eq=False)
+class Configuration:
+    """A point of the search. The first four fields decide its future; the last two record how it was reached.
 
-    keys: tuple[Hashable, ...]
-    calls: tuple[ClientCall, ...]
-
-
-def parts_of(model: Model, calls: Sequence[ClientCall]) -> list[HistoryPart]:
-    """Return the parts of a history in the order of their first operations.
-
-    Operations with common keys belong to the same part, also indirectly.
+    Attributes:
+        position: How many completions are passed. Their operations have all taken effect.
+        pending: The open known operations that have not taken effect. Bit `n` is the operation of completion
+            `position + n`, so the integer stays small in a long history. Bit 0 is always set.
+        state: The number of the model's state, see `ModelSteps`.
+        used: The unknown operations that have taken effect. Bit `n` is the one that was invoked as number `n`.
+        call: The operation that took effect last; None at the start.
+        parent: The configuration before that operation; None at the start.
     """
-    named: list[dict[Hashable, Hashable]] = []
-    for call in calls:
-        if (keys := model.keys(call.operation)) is None:
-            return [HistoryPart((), tuple(calls))]
-        named.append({distinct(key): key for key in keys})
-    owners: Any = {key: key for keys in named for key in keys}
-    if any(len(keys) > 1 for keys in named):
-        from networkx.utils import UnionFind  # slow to import
 
-        owners = UnionFind()
-        for keys in named:
-            owners.union(*keys)
-    groups: dict[Hashable, tuple[dict[Hashable, Hashable], list[ClientCall]]] = defaultdict(lambda: ({}, []))
-    for call, own in zip(calls, named, strict=True):
-        all_keys, together = groups[owners[next(iter(own))] if own else call]
-        all_keys |= own
-        together.append(call)
-    return [HistoryPart(tuple(sorted(keys.values(), key=repr)), tuple(calls)) for keys, calls in groups.values()]
+    position: int
+    pending: int
+    state: int
+    used: int
+    call: ClientCall | None
+    parent: "Configuration | None" = field(repr=False)
+
+    def order(self) -> tuple[ClientCall, ...]:
+        """Return the operations that have taken effect, the earliest first."""
+        calls = []
+        configuration = self
+        while configuration.call and configuration.parent:
+            calls.append(configuration.call)
+            configuration = configuration.parent
+        return tuple(reversed(calls))
 
 
 class ModelSteps:
-    """The states of a model as numbers, and its steps, shared by all searches of a history."""
+    """The states of a model as numbers, and its steps, shared by all searches of a history.
+
+    The search takes the same step from the same state again and again. With this cache, the model computes it once.
+    """
 
     def __init__(self, model: Model) -> None:
         self.model = model
@@ -87,6 +91,7 @@ class ModelSteps:
         self.number(model.initial())
 
     def number(self, state: State) -> int:
+        """Return the number of a state. States that the model cannot tell apart share one."""
         try:
             number = self._numbers.setdefault(self.model.observable(state), len(self.states))
         except TypeError as error:
@@ -96,35 +101,57 @@ class ModelSteps:
         return number
 
     def effect(self, call: ClientCall) -> "Effect":
-        asked = call.operation
-        label = asked.function, distinct(asked.key), distinct(asked.value), distinct(call.result)
+        """Return the effect of an operation. Operations with the same request and result share one object."""
+        request = call.operation
+        label = (request.function, distinct(request.key), distinct(request.value), distinct(call.result))
         if label not in self._effects:
-            self._effects[label] = Effect(self, call)
+            self._effects[label] = Effect(self, call, number=len(self._effects))
         return self._effects[label]
 
 
 class Effect(dict[int, int]):
-    """The state after a request with a result, by the state before it. Each is computed on its first use."""
+    """The state after a request with a result, by the state before it; IMPOSSIBLE if the model does not allow it.
 
-    def __init__(self, steps: ModelSteps, call: ClientCall) -> None:
-        self._steps, self._call = steps, call
+    This is a dictionary, not a function, so that a step that was computed before costs only a lookup.
+    """
+
+    __slots__ = ("_call", "_steps", "is_read", "number")
+
+    def __init__(self, steps: ModelSteps, call: ClientCall, number: int) -> None:
+        self._steps = steps
+        self._call = call
+        self.number = number
         self.is_read = steps.model.is_read(call.operation, call.result)
 
-    def __missing__(self, state: int) -> int:
-        steps, operation = self._steps, self._call.operation
-        after = steps.model.step(steps.states[state], operation, self._call.result)
-        number = self[state] = IMPOSSIBLE if after is None else steps.number(after)
-        if self.is_read and number not in (state, IMPOSSIBLE):
+    def __missing__(self, before: int) -> int:
+        steps = self._steps
+        operation = self._call.operation
+        state = steps.model.step(steps.states[before], operation, self._call.result)
+        after = IMPOSSIBLE if state is None else steps.number(state)
+        if self.is_read and after not in (before, IMPOSSIBLE):
             raise ModelError(f"{steps.model.name}: is_read returns True for {operation}, but it changes the state")
-        return number
+        self[before] = after
+        return after
+
+
+@dataclass(slots=True)
+class EqualWrites:
+    """Unknown operations with the same request. `members` has their bits, as in `Configuration.used`."""
+
+    effect: Effect
+    members: int = 0
 
 
 @dataclass(frozen=True)
 class SearchResult:
     """The result of a search.
 
-    `linearizable` is None if a limit was reached, with the limit in `why`. `blocked` is the first operation whose
-    completion cannot be passed. `configurations` counts the configurations in memory.
+    Attributes:
+        linearizable: The answer; None if the search has not ended.
+        furthest: Some of the configurations that have passed the most completions.
+        blocked: If there is no linearization: the first operation whose completion no configuration passes.
+        configurations: How many configurations the search has in memory.
+        why: The limit that stopped the search, or "".
     """
 
     linearizable: bool | None
@@ -136,23 +163,17 @@ class SearchResult:
     @cached_property
     def order(self) -> tuple[ClientCall, ...]:
         """A linearization, or one of the longest partial ones."""
-        return max(map(order_of, self.furthest), key=len, default=())
+        return max((configuration.order() for configuration in self.furthest), key=len, default=())
 
     def states(self, model: Model) -> Iterator[State]:
         """Yield some of the states that are possible before the blocked completion."""
-        for configuration in {each[2]: each for each in self.furthest}.values():
+        # The steps are repeated, because one number may stand for several states, see `Model.observable`.
+        by_state = {configuration.state: configuration for configuration in self.furthest}
+        for configuration in by_state.values():
             state = model.initial()
-            for call in order_of(configuration):
+            for call in configuration.order():
                 state = model.step(state, call.operation, call.result)
             yield state
-
-
-def order_of(configuration: Configuration) -> tuple[ClientCall, ...]:
-    calls = []
-    while configuration[-1]:
-        call, configuration = configuration[-2:]
-        calls.append(call)
-    return tuple(reversed(calls))
 
 
 def search(
@@ -170,115 +191,170 @@ def search_all(
     With turns, a hard group does not delay the rejection of another one. `max_configurations` is the limit for all
     groups together.
     """
-    runs = {number: LinearizationSearch(calls, steps, budget) for number, calls in enumerate(groups)}
+    unfinished = {number: LinearizationSearch(calls, steps, budget) for number, calls in enumerate(groups)}
     results: dict[int, SearchResult] = {}
-    left, turn = math.inf if max_configurations is None else max_configurations, FIRST_TURN_SIZE
-    while runs:
-        for number, run in list(runs.items()):
-            before = run.configurations
-            results[number] = result = run.resume(min(turn + len(groups[number]), before + left))
-            left -= run.configurations - before
+    left = math.inf if max_configurations is None else max_configurations
+    turn_size = FIRST_TURN_SIZE
+    while unfinished:
+        for number, one_search in list(unfinished.items()):
+            before = one_search.configurations
+            # Even an easy group needs a configuration for each operation. It should finish in its first turn.
+            result = one_search.resume(min(turn_size + len(groups[number]), before + left))
+            results[number] = result
+            left -= one_search.configurations - before
             if result.linearizable is not None or result.why:
-                del runs[number]
+                del unfinished[number]
         if left <= 0 or any(result.linearizable is False for result in results.values()):
             break
-        turn *= 2
-    why = f"max_configurations={max_configurations}"
-    return [replace(result, why=why) if number in runs else result for number, result in results.items()]
+        turn_size *= 2
+    for number in unfinished:
+        results[number] = replace(results[number], why=f"max_configurations={max_configurations}")
+    return list(results.values())
 
 
 class LinearizationSearch:
     """One search, which can be interrupted. `calls` are in the order of their invocations."""
 
     def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
-        self._known = sorted((call for call in calls if call.completed is not None), key=lambda c: c.completed or 0)
+        self._budget = budget
+        self._known = sorted((call for call in calls if call.completed is not None), key=lambda call: call.end)
         self._unknown = [call for call in calls if call.completed is None]
         self._effects = [steps.effect(call) for call in self._known]
-        ends, begins = [call.completed or 0 for call in self._known], [call.invoked for call in self._unknown]
-        self._offered = [bisect_left(begins, end) for end in ends]
-        self._invoked = [0] * len(ends) + [1]  # by position: the operations that become open; the end stays open
-        for number, call in enumerate(self._known):
-            position = bisect_left(ends, call.invoked)
-            self._invoked[position] |= 1 << number - position
-        self._kinds: dict[int, tuple[Effect, int]] = {}  # equal operations of unknown outcome, as bits
-        for number, effect in enumerate(map(steps.effect, self._unknown)):
-            if not effect.is_read:
-                self._kinds[id(effect)] = effect, self._kinds.get(id(effect), (effect, 0))[1] | 1 << number
-        self._budget, self._found = budget, self._explore()
+        self._unknown_writes = equal_writes(self._unknown, steps)
+        self._opened_at = opened_operations(self._known)
+        # By position: how many unknown operations were invoked before the next completion.
+        invocations = [call.invoked for call in self._unknown]
+        self._unknown_count_at = [bisect_left(invocations, call.end) for call in self._known]
+
+        # By (position, pending, state): the values of `used` with which it was reached.
+        self._seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
+        self._reachable = self._explore()
         self._furthest: list[Configuration] = []
-        self._position = self.configurations = 0
+        self._furthest_position = 0
+        self.configurations = 0
 
     def resume(self, max_configurations: float) -> SearchResult:
         """Continue until the search is decided, has this many configurations, or reaches a limit of the budget."""
-        furthest, end = self._furthest, len(self._known)
-        while (count := self.configurations) < max_configurations:
-            if count % CONFIGURATIONS_PER_CHECK == 0 and (
-                why := self._budget.limit_reached(count, 0, self._position, end)
-            ):
-                return SearchResult(None, furthest, configurations=count, why=why)
-            if (found := next(self._found, None)) is None:
-                return SearchResult(False, furthest, self._known[self._position], count)
+        furthest = self._furthest
+        end = len(self._known)
+        while self.configurations < max_configurations:
+            if self.configurations % CONFIGURATIONS_PER_CHECK == 0:
+                why = self._budget.limit_reached(self.configurations, 0, self._furthest_position, end)
+                if why:
+                    return SearchResult(None, furthest, configurations=self.configurations, why=why)
+            found = next(self._reachable, None)
+            if found is None:
+                blocked = self._known[self._furthest_position]
+                return SearchResult(False, furthest, blocked, configurations=self.configurations)
             self.configurations += 1
-            if found[0] > self._position:
-                self._position = found[0]
+            if found.position < self._furthest_position:
+                continue
+            if found.position > self._furthest_position:
+                self._furthest_position = found.position
                 furthest.clear()
-            if found[0] == self._position and len(furthest) < MAX_COMPARED:
+            if len(furthest) < MAX_FURTHEST:
                 furthest.append(found)
-            if found[0] == end:
-                return SearchResult(True, furthest, configurations=count + 1)
-        return SearchResult(None, furthest, configurations=count)
+            if found.position == end:
+                return SearchResult(True, furthest, configurations=self.configurations)
+        return SearchResult(None, furthest, configurations=self.configurations)
 
     def _explore(self) -> Iterator[Configuration]:
-        """Yield all reachable configurations."""
-        seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
-        stack: list[Iterator[Configuration]] = [iter([(0, self._invoked[0], 0, 0, None, None)])]
+        """Yield all reachable configurations, round by round, and depth first within a round."""
+        start = Configuration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
+        yield start
+        self._is_new(start.position, start.pending, start.state, start.used)
         next_round: list[Configuration] = []
+        stack = [self._known_steps(start, next_round)]
         while stack:
-            for found in stack[-1]:
-                key, used = found[:3], found[3]
-                others = seen.get(key, ())
-                for other in others:
-                    if other & used == other:
-                        break
-                else:
-                    seen[key] = (*others, used)
-                    yield found
-                    stack.append(self._known_steps(found, next_round))
-                    break
-            else:
-                stack.pop()
-                if not stack and next_round:
-                    stack, next_round = [self._unknown_steps(next_round)], []
+            found = next(stack[-1], None)
+            if found is not None:
+                yield found
+                stack.append(self._known_steps(found, next_round))
+                continue
+            stack.pop()
+            if not stack and next_round:
+                stack.append(self._unknown_steps(next_round))
+                next_round = []
+
+    def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:
+        """Record a configuration. Return False if an equal one was found before, or one that has used less."""
+        # This takes the fields, not the record, because most candidates are not new and need no record.
+        key = (position, pending, state)
+        others = self._seen.get(key, ())
+        for other in others:
+            if (other & used) == other:
+                return False
+        self._seen[key] = (*others, used)
+        return True
 
     def _known_steps(self, before: Configuration, next_round: list[Configuration]) -> Iterator[Configuration]:
-        """Yield the configurations after an open operation. The first to complete has often taken effect first."""
-        start, rest, state, used, _, _ = before
-        choices: dict[int, int] = {}
+        """Yield the new configurations after an open operation. The first to complete is tried first."""
+        state = before.state
+        choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
+        rest = before.pending
         while rest:
-            number = start + (rest & -rest).bit_length() - 1
+            bit = (rest & -rest).bit_length() - 1  # the lowest one
             rest &= rest - 1
-            effect = self._effects[number]
+            effect = self._effects[before.position + bit]
             if not effect.is_read:
-                choices.setdefault(id(effect), number)
+                choices.setdefault(effect.number, bit)
             elif effect[state] == state:
-                choices = {0: number}
+                choices = {effect.number: bit}  # a possible read is the only choice, also in later rounds
                 break
         else:
             next_round.append(before)
-        for number in choices.values():
-            if (after := self._effects[number][state]) != IMPOSSIBLE:
-                position, pending = start, before[1] ^ 1 << number - start
-                while not pending & 1:
-                    position += 1
-                    pending = pending >> 1 | self._invoked[position]
-                yield position, pending, after, used, self._known[number], before
+
+        for bit in choices.values():
+            number = before.position + bit
+            after = self._effects[number][state]
+            if after == IMPOSSIBLE:
+                continue
+            position = before.position
+            pending = before.pending ^ (1 << bit)
+            while not pending & 1:  # pass each completion whose operation has taken effect
+                position += 1
+                pending = (pending >> 1) | self._opened_at[position]
+            if self._is_new(position, pending, after, before.used):
+                yield Configuration(position, pending, after, before.used, self._known[number], before)
 
     def _unknown_steps(self, last_round: list[Configuration]) -> Iterator[Configuration]:
-        """Yield the configurations after one more operation of unknown outcome."""
+        """Yield the new configurations after one more unknown operation."""
         for before in reversed(last_round):
-            position, pending, state, used, _, _ = before
-            unused = (1 << self._offered[position]) - 1 & ~used
-            for effect, equal in self._kinds.values():
-                if (free := unused & equal) and (after := effect[state]) not in (state, IMPOSSIBLE):
-                    first = free & -free
-                    yield position, pending, after, used | first, self._unknown[first.bit_length() - 1], before
+            invoked = (1 << self._unknown_count_at[before.position]) - 1
+            unused = invoked & ~before.used
+            for writes in self._unknown_writes:
+                free = unused & writes.members
+                if not free:
+                    continue
+                after = writes.effect[before.state]
+                if after in (before.state, IMPOSSIBLE):
+                    continue
+                first = free & -free  # the lowest bit
+                used = before.used | first
+                if self._is_new(before.position, before.pending, after, used):
+                    call = self._unknown[first.bit_length() - 1]
+                    yield Configuration(before.position, before.pending, after, used, call, before)
+
+
+def opened_operations(known: Sequence[ClientCall]) -> list[int]:
+    """Return for each position the operations that become open there, with the bits of `Configuration.pending`.
+
+    `known` is in the order of the completions.
+    """
+    completions = [call.end for call in known]
+    opened = [0] * len(known)
+    for number, call in enumerate(known):
+        position = bisect_left(completions, call.invoked)
+        opened[position] |= 1 << (number - position)
+    # A sentinel that never takes effect stops the search at the end of the history.
+    return [*opened, 1]
+
+
+def equal_writes(unknown: Sequence[ClientCall], steps: ModelSteps) -> list[EqualWrites]:
+    """Group unknown operations by their requests. Reads are left out: without a result, they explain nothing."""
+    groups: dict[int, EqualWrites] = {}
+    for number, call in enumerate(unknown):
+        effect = steps.effect(call)
+        if not effect.is_read:
+            groups.setdefault(effect.number, EqualWrites(effect)).members |= 1 << number
+    return list(groups.values())

@@ -13,8 +13,8 @@ from msgspec.structs import replace
 
 from raftproof.errors import ModelError
 from raftproof.history import UNKNOWN, ClientCall, KeyValue, Model, Operation, Register
-from raftproof.history.linearizability import parts_of
 from raftproof.history.models.base import LINEARIZABLE
+from raftproof.history.parts import parts_of
 from raftproof.history.values import distinct, to_hashable
 from raftproof.model import FORBID, Deliver, NoticingScenario, Property, Scenario, Send, Step, Value, always, sometimes
 from raftproof.model.equality import is_identical, require_identical

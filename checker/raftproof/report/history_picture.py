@@ -13,8 +13,9 @@ from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
 from raftproof.errors import UsageError
+from raftproof.history.details import call_line
 from raftproof.history.events import ClientCall, cut, process_text
-from raftproof.history.judge import HistoryJudgement, call_line
+from raftproof.history.result import HistoryJudgement
 
 MAX_DRAWN = 150
 """Maximum number of operations in a picture."""

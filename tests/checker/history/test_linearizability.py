@@ -6,7 +6,8 @@ import pytest
 
 from raftproof.budget import Budget, Limits
 from raftproof.history import ClientCall, ClientEvent, KeyValue, Register
-from raftproof.history.linearizability import ModelSteps, SearchResult, parts_of, search, search_all
+from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
+from raftproof.history.parts import parts_of
 from tests.checker.history.simulated import calls_of
 
 NO_LIMIT = Budget(Limits(), None)

@@ -20,13 +20,42 @@ MIN_LOST_WRITES = 3
 """This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
 
 
+class Precedence(NamedTuple):
+    """Why one transaction must precede another.
+
+    `kind` is "wr", "ww", "rw", "realtime" or "process". `reason` continues the sentence "earlier precedes later, ...".
+    """
+
+    earlier: ClientCall
+    later: ClientCall
+    kind: str
+    reason: str
+
+
+class DependencyCycle(NamedTuple):
+    """Transactions that each precede the next, and the last the first. `name` is Adya's, such as "G-single"."""
+
+    name: str
+    edges: tuple[Precedence, ...]
+
+
 class Anomaly(NamedTuple):
-    """Operations that contradict each other, with Jepsen's name for that. `cycle` has lines for the report."""
+    """Operations that contradict each other, with Jepsen's name for that.
+
+    Only transactions have `cycles`. Several are alternatives: each possible order of the writes leads to one of them,
+    or, with `has_more_cycles`, to one that is left out.
+    """
 
     name: str
     reason: str
     calls: tuple[ClientCall, ...]
-    cycle: tuple[str, ...] = ()
+    cycles: tuple[DependencyCycle, ...] = ()
+    has_more_cycles: bool = False
+
+    @property
+    def last_call(self) -> ClientCall:
+        """The operation whose response completes the anomaly."""
+        return max(self.calls, key=lambda call: call.completed or 0)
 
 
 class Model:

@@ -6,7 +6,7 @@ import pytest
 
 from raftproof.errors import FormatError
 from raftproof.history import ClientEvent, judge_history
-from raftproof.history.judge import ValueText
+from raftproof.history.loading import ValueText
 
 
 def json_of(function: str, request: str = "", response: str = "") -> str:

@@ -12,7 +12,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof.history import UNKNOWN, ClientCall, ClientEvent, judge_history
-from raftproof.history.transactions import ISOLATION_LEVELS
+from raftproof.history.models.transactions import ISOLATION_LEVELS
 from raftproof.history.values import from_hashable, to_hashable
 from tests.checker.history.brute import answer_without_violation, orders
 from tests.conftest import cases

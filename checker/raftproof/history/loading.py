@@ -1,0 +1,165 @@
+"""Read a history, choose its model, and check that the model understands every operation.
+
+The checks are strict on purpose. A value that the model ignores could hide the very bug that the user looks for, so
+such a history is invalid, not accepted.
+"""
+
+import os
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from raftproof.errors import FormatError
+from raftproof.history.catalogue import ALIASES, FORMATS, MODELS, HistoryFormat, format_of
+from raftproof.history.events import (
+    NO_OPERATIONS,
+    UNKNOWN,
+    ClientCall,
+    ClientEvent,
+    ClientHistory,
+    Unknown,
+    paired,
+)
+from raftproof.history.formats.jepsen import shortened
+from raftproof.history.formats.json_lines import READS
+from raftproof.history.models.base import Model, SingleValueModel
+from raftproof.history.refusals import Refusal, refusal_of
+from raftproof.history.values import COLLECTIONS, name_of, same, short_text, text_of, to_hashable
+from raftproof.lines import open_lines
+
+
+class ValueText(str):
+    """An initial value that is written in the format of its history."""
+
+
+class LoadedHistory(NamedTuple):
+    """A history, its format, and the model that is fitted to it."""
+
+    history: ClientHistory
+    format: HistoryFormat
+    model: Model
+
+
+def load(
+    source: str | Path | Iterable[ClientEvent],
+    format: str | None,
+    model: str | Model | None,
+    initial: Any,
+    independent: bool | None,
+) -> LoadedHistory:
+    """Read a history, with the arguments of `judge_history`. Raises FormatError if it is invalid."""
+    if isinstance(source, str | Path):
+        loaded = read_file(source, format, model, independent)
+    else:
+        loaded = read_events(source, format or "edn", model)
+    history = loaded.history
+    if initial is not UNKNOWN:
+        try:
+            history.initial = loaded.format.value(str(initial)) if type(initial) is ValueText else to_hashable(initial)
+        except ValueError as error:
+            problem = f"invalid --initial {initial!r}: expected a value as in the history: {error}"
+            raise FormatError(history.name, 0, problem) from error
+    # Without the argument, an initial value can only come from the header in line 1.
+    line_of_initial = 1 if initial is UNKNOWN else 0
+    return loaded._replace(model=fitted(loaded.model, history, line_of_initial))
+
+
+def read_file(
+    source: str | Path, given_format: str | None, given_model: str | Model | None, independent: bool | None
+) -> LoadedHistory:
+    path = Path(source, "history.edn") if os.path.isdir(source) else source
+    with open_lines(str(path)) as lines:
+        if not lines.peek():
+            raise lines.error(NO_OPERATIONS, 0)
+        history = ClientHistory(lines.name, independent=independent)
+        format = given_format or format_of(lines)
+        if not given_format:
+            history.assumptions.append(f"the format {format}, because of the first line")
+        model = model_of(given_model, format)
+        try:
+            paired(history, with_refusals(FORMATS[format].read(lines, history), model, history))
+        except FormatError as error:
+            hint = "" if given_format else f" (read as --format {format})"
+            raise lines.error(error.what + hint, error.line) from None
+    return LoadedHistory(history, FORMATS[format], model)
+
+
+def read_events(source: Iterable[ClientEvent], format: str, given_model: str | Model | None) -> LoadedHistory:
+    events = (replace(event, value=to_hashable(event.value), result=to_hashable(event.result)) for event in source)
+    history = ClientHistory("events")
+    model = model_of(given_model, format)
+    paired(history, with_refusals(events, model, history))
+    if not history.events:
+        raise FormatError(history.name, 0, NO_OPERATIONS)
+    return LoadedHistory(history, FORMATS[format], model)
+
+
+def model_of(model: str | Model | None, format: str) -> Model:
+    if isinstance(model, Model):
+        return model
+    name = model or FORMATS[format].model
+    return MODELS[ALIASES.get(name, name)](format)
+
+
+def with_refusals(events: Iterable[ClientEvent], model: Model, history: ClientHistory) -> Iterator[ClientEvent]:
+    """Yield the events, with a result in place of each failure whose reason shows the state of the store."""
+    results = model.refusals()
+    for event in events:
+        refusal = refusal_of(event.error) if event.type == "fail" else None
+        if refusal and (event.function, refusal) in results:
+            history.refused += 1
+            yield replace(event, type="ok", result=results[event.function, refusal])
+        else:
+            yield event
+
+
+def fitted(model: Model, history: ClientHistory, line_of_initial: int) -> Model:
+    """Return the model for a history. Raises FormatError, with the line, for an unsupported operation."""
+    for line, problem in unsupported(model, history):
+        others = [name for name, create in MODELS.items() if not any(unsupported(create(""), history))]
+        advice = f"these models know its operations: {', '.join(others)}" if others else "no model knows all of it"
+        raise FormatError(history.name, line, f"unreadable for model {model.name}: {problem}; {advice}")
+    try:
+        return model.fitted(history)
+    except FormatError:
+        raise
+    except ValueError as error:
+        raise FormatError(history.name, line_of_initial, f"invalid initial value: {error}") from error
+
+
+def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str]]:
+    """Yield the line and the problem of the first operation that a model does not support.
+
+    If a register returns a list, set or map, such a value must have been written: otherwise it is a bank or a set.
+    """
+    written = {type(history.initial), type(model.first) if isinstance(model, SingleValueModel) else None}
+    for call in (*history.calls, *history.failed):
+        if call.operation.function not in model.functions:
+            yield call.line, f"it does not support the operation {call.operation.function!r}"
+        try:
+            model.check(call.operation, call.result)
+            require_nothing_ignored(model, call)
+        except ValueError as error:
+            yield call.completion_line or call.line, str(error)
+        value: Any = call.operation.value
+        is_pair = call.operation.function == "cas" and isinstance(value, tuple)
+        written.update(map(type, value if is_pair else (value,)))
+    for call in history.calls:
+        value = model.seen(call.operation, call.result)
+        if isinstance(value, COLLECTIONS) and type(value) not in written:
+            yield call.completion_line, f"it does not support the result {shortened(text_of(value))} without its write"
+
+
+def require_nothing_ignored(model: Model, call: ClientCall) -> None:
+    """Raise ValueError if an operation has an argument or a result at which the model does not look."""
+    function = call.operation.function
+    value = call.operation.value
+    if function in model.without_value and value is not None:
+        raise ValueError(f"expected no value of {function}, not {short_text(value)}")
+    if call.is_stale and function not in READS and not model.is_read(call.operation, UNKNOWN):
+        raise ValueError(f"only a read may be stale, not {function}")
+    has_result = not isinstance(call.result, Refusal | Unknown | None)
+    is_acknowledgement = call.result is True or (name_of(call.result) or "").lower() == "ok" or same(call.result, value)
+    if function in model.blind and has_result and not is_acknowledgement:
+        raise ValueError(f"expected no result of {function}, not {short_text(call.result)}")

@@ -1,0 +1,51 @@
+"""The result of `judge_history`."""
+
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from raftproof.history.events import (
+    ClientCall,
+    ClientHistory,
+)
+from raftproof.history.explanation import (
+    Explanation,
+)
+from raftproof.history.linearizability import SearchResult
+from raftproof.history.models.base import LINEARIZABLE, Anomaly, Model
+from raftproof.history.parts import HistoryPart
+from raftproof.judgement import Judgement
+
+
+class JudgedPart(NamedTuple):
+    """A part of a history, and the result of its search."""
+
+    part: HistoryPart
+    found: SearchResult
+
+
+@dataclass(frozen=True, kw_only=True)
+class HistoryJudgement(Judgement):
+    """The answer about a history. `str()` gives the report. A rejection has either an `explanation` or an `anomaly`.
+
+    Attributes:
+        model: The model, with the initial value of this history.
+        history: The operations that were judged.
+        consistency: The consistency model that was checked, such as "linearizable" or "snapshot-isolation".
+        parts: The groups of keys that were searched separately. Empty if no search was needed.
+        explanation: The first impossible event, if the search found no linearization.
+        anomaly: The operations that violate an invariant or an isolation level.
+    """
+
+    model: Model = field(repr=False, compare=False)
+    history: ClientHistory = field(repr=False, compare=False)
+    consistency: str = LINEARIZABLE
+    parts: tuple[JudgedPart, ...] = field(default=(), repr=False, compare=False)
+    explanation: Explanation | None = field(default=None, repr=False, compare=False)
+    anomaly: Anomaly | None = field(default=None, repr=False, compare=False)
+
+    @property
+    def impossible(self) -> ClientCall | None:
+        """The operation whose response is rejected; None unless the verdict is "reject"."""
+        if self.explanation:
+            return self.explanation.call
+        return self.anomaly.last_call if self.anomaly else None
