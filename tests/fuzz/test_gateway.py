@@ -6,7 +6,7 @@ from typing import Any
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.gateway import text_of
 from raftimpl.etcd.wire.http_server import HttpConnection, Request, Response
-from raftimpl.etcd.wire.json_codec import NotAMessageError, all_from_json
+from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json
 from raftimpl.http2.budgets import SharedBudgets
 from raftimpl.store.errors import RequestError
 from tests.support.fuzzing import fuzz
@@ -34,7 +34,7 @@ def test_json_messages() -> None:
             for message in all_from_json(kind, text_of(data)):
                 message.SerializeToString()
 
-        fuzz(read, [text], (NotAMessageError, RequestError))
+        fuzz(read, [text], (InvalidJsonError, RequestError))
 
 
 class Recorder(asyncio.Transport):

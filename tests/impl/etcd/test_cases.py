@@ -1,6 +1,6 @@
 """Tables of requests and responses, checked on our gateway, our gRPC server, and etcd.
 
-`--rewrite` records the responses of etcd.
+`--rewrite` records the responses of etcd. Our errors about invalid JSON have other texts: see `with_etcd_text`.
 """
 
 import asyncio
@@ -21,6 +21,7 @@ from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT
 from tests.impl.etcd.api_server import Served, http_request, served
 from tests.support import toolchains
+from tests.support.json_errors import with_etcd_text
 
 FOLDER = ROOT / "tests/impl/etcd/cases"
 FILES = sorted(FOLDER.glob("*.txt"))
@@ -75,7 +76,8 @@ Ask = Callable[[Case], str]
 def test_the_gateway_answers_as_etcd(path: Path, name: str, cases: list[Case]) -> None:
     async def scenario() -> list[str]:
         async with served() as one:
-            return [shown(*await one.http(case.method, case.path, case.body)) for case in cases]
+            answers = [shown(*await one.http(case.method, case.path, case.body)) for case in cases]
+        return [with_etcd_text(answer, case.answer) for case, answer in zip(cases, answers, strict=True)]
 
     assert [Case(case.request, answer) for case, answer in zip(cases, asyncio.run(scenario()), strict=True)] == cases
 

@@ -215,27 +215,33 @@ def test_another_package_of_the_same_name_can_live_beside_ours() -> None:
 
 
 DIGITS = "9" * 5000  # Python's `int` rejects this many digits
-TOO_DEEP = "exceeded max depth"
+TOO_DEEP = "invalid JSON: lists or objects are nested too deeply"
+NOT_A_LIMIT = f"invalid JSON in field limit: expected an integer from {-(2**63)} to {2**63 - 1}"
+NOT_A_KEY = "invalid JSON in field key: expected a string in base64, with padding"
+NOT_AN_ORDER = "invalid JSON in field sort_order: expected one of NONE, ASCEND, DESCEND"
 MALFORMED = [
-    (f'{{"limit":{DIGITS}}}', f"json: cannot unmarshal number {DIGITS} into Go value of type int64"),
-    (f'{{"limit":-{DIGITS}}}', f"json: cannot unmarshal number -{DIGITS} into Go value of type int64"),
-    (f'{{"limit":"{DIGITS}"}}', f"json: cannot unmarshal number {DIGITS} into Go value of type int64"),
-    (f'{{"key":[{DIGITS}]}}', f"json: cannot unmarshal number {DIGITS} into Go value of type uint8"),
-    (f'{{"key":{DIGITS}}}', "json: cannot unmarshal number into Go value of type []uint8"),
+    ('{"key" "YQ=="}', "invalid JSON at line 1, column 8: expecting ':' delimiter"),
+    ('{\n"key":"YQ', "invalid JSON at line 2, column 7: unterminated string"),
+    ('{"limit":NaN}', "invalid JSON: NaN is not a number"),
+    ("[]", "invalid JSON for RangeRequest: expected an object"),
+    ('{"key":"YQ"}', NOT_A_KEY),
+    ('{"keys_only":1}', "invalid JSON in field keys_only: expected true or false"),
+    ('{"sort_order":"UP"}', NOT_AN_ORDER),
+    ('{"limit":"null"}', NOT_A_LIMIT),
+    (f'{{"limit":{DIGITS}}}', NOT_A_LIMIT),
+    (f'{{"limit":-{DIGITS}}}', NOT_A_LIMIT),
+    (f'{{"limit":"{DIGITS}"}}', NOT_A_LIMIT),
+    (f'{{"key":[{DIGITS}]}}', "invalid JSON in field key: expected an integer from 0 to 255"),
+    (f'{{"key":{DIGITS}}}', NOT_A_KEY),
     (f'{{"unknown":{DIGITS}}}', "etcdserver: key is not provided"),
-    (
-        f'{{"sort_order":{DIGITS}}}',
-        f"json: cannot unmarshal number {DIGITS} into Go value of type protoreflect.EnumNumber",
-    ),
-    ('{"limit":"' + "[" * 100_000 + '"}', TOO_DEEP),
+    (f'{{"sort_order":{DIGITS}}}', NOT_AN_ORDER),
+    ('{"limit":"' + "[" * 100_000 + '"}', NOT_A_LIMIT),
     ('{"unknown":' + "[" * 100_000 + "}", TOO_DEEP),
 ]
 
 
 @pytest.mark.parametrize(("body", "text"), MALFORMED, ids=lambda value: value[:30])
-def test_what_python_cannot_read_is_refused_in_words(body: str, text: str) -> None:
-    """With etcd's text; that of what is too deep begins with a character."""
-
+def test_invalid_json_is_refused_with_the_reason(body: str, text: str) -> None:
     async def scenario(one: Served) -> None:
         status, answer = await one.http("POST", "/v3/kv/range", body)
         assert (status, json.loads(answer)) == (400, {"error": text, "message": text, "code": 3})

@@ -13,6 +13,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.json_errors import with_etcd_text
 from tests.system.differential import differences, systems, transcripts
 from tests.system.differential.running import run_all
 from tests.system.differential.transcripts import Entry, Transcript, entry_lines, identifiers
@@ -95,8 +96,13 @@ def test_ours_answers_as_etcd_or_as_listed(
         relist({name: entry.answer for name, entry in zip(names, actual, strict=True)})
         return
     expected = [as_listed(name, entry) for name, entry in zip(names, recorded.entries, strict=True)]
-    report = compared(names, expected, actual)
+    report = compared(names, expected, map(with_json_errors_of, expected, actual))
     assert not report, "\n" + report
+
+
+def with_json_errors_of(etcd: Entry, ours: Entry) -> Entry:
+    """Return our entry with etcd's text for an error about invalid JSON."""
+    return ours._replace(answer=tuple(with_etcd_text(line, "\n".join(etcd.answer)) for line in ours.answer))
 
 
 def as_listed(name: str, entry: Entry) -> Entry:

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from tests.support.json_errors import with_etcd_text
 from tests.system.differential.masks import MASKS, Mask, Names, masked
 from tests.system.differential.systems import Member, System
 from tests.system.differential.test_differential import TOPICS, transcript
@@ -121,3 +122,17 @@ def test_no_number_that_is_recorded_would_be_hidden(names: Names) -> None:
         for number in re.finditer(r"(?<![<\w])\d+", line):
             other = line[: number.start()] + str(int(number[0]) + 7) + line[number.end() :]
             assert masked(other, names) == other
+
+
+def error(text: str, code: int = 3, status: int = 400) -> str:
+    return f'{status} {{"error":"{text}","code":{code},"message":"{text}"}}'
+
+
+def test_only_the_text_of_an_error_about_invalid_json_may_differ() -> None:
+    etcd = error("unexpected EOF")
+    ours = "invalid JSON at line 1, column 2: expecting value"
+    assert with_etcd_text(error(ours), etcd) == etcd
+    for different in (error(ours, code=2), error(ours, status=500), error("etcdserver: key not found"), "200 {}"):
+        assert with_etcd_text(different, etcd) != etcd
+    for other in (error("etcdserver: key not found"), "200 {}"):
+        assert with_etcd_text(error(ours), other) == error(ours)

@@ -10,7 +10,7 @@ from google.protobuf.message import Message
 from raftimpl.etcd.fairness import Pace, turn
 from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, one_by_one
 from raftimpl.etcd.wire.http_server import Request, Response, plain
-from raftimpl.etcd.wire.json_codec import NotAMessageError, all_from_json, from_json, pieces, written
+from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, pieces, written
 from raftimpl.store.errors import Code, RequestError
 
 PREFIXES = ("/v3/", "/v3beta/")
@@ -107,7 +107,7 @@ class Gateway:
             message = from_json(method.request, text)
             method.require_size(message.ByteSize())
             response: Message = await method.handler(message)
-        except NotAMessageError as error:
+        except InvalidJsonError as error:
             return failure(Code.INVALID_ARGUMENT, str(error))
         except RequestError as refusal:
             method.count(refusal.code)
@@ -119,7 +119,7 @@ class Gateway:
         try:
             messages = all_from_json(method.request, text_of(request.body))
             first = next(messages, None)
-        except NotAMessageError as error:
+        except InvalidJsonError as error:
             return failure(Code.UNKNOWN, str(error))
         except RequestError as refusal:
             return failure(refusal.code, refusal.text)
@@ -187,7 +187,7 @@ async def parsed(kind: type[Message], texts: AsyncIterator[bytes]) -> AsyncItera
         await turn()
         try:
             yield from_json(kind, text_of(text))
-        except NotAMessageError as error:
+        except InvalidJsonError as error:
             raise RequestError(Code.INVALID_ARGUMENT, str(error)) from None
 
 

@@ -1,15 +1,15 @@
 """Messages as JSON, compatible with etcd's gateway.
 
-Protobuf's `json_format` writes them. It cannot read them: it accepts requests that etcd rejects, such as 1e3 as an
-integer, and its errors have other texts. Field names may be in snake case or camel case; unknown fields are ignored.
+Protobuf's `json_format` writes them. It cannot read them, because it accepts other requests than etcd does: for example
+1e3 as an integer and base64 without padding, but no list of numbers as bytes. The reader here refuses the same requests
+as etcd, with texts of its own. Field names may be in snake case or camel case; unknown fields are ignored.
 """
 
 import json
 import re
-import string
 from base64 import b64decode
-from collections.abc import Callable, Iterator
-from typing import Any, TypeVar, cast
+from collections.abc import Iterator
+from typing import TypeVar, cast
 
 from google.protobuf.descriptor import EnumDescriptor, FieldDescriptor
 from google.protobuf.json_format import MessageToDict
@@ -19,13 +19,7 @@ from raftimpl.etcd.service import nested_too_deep
 
 AnyMessage = TypeVar("AnyMessage", bound=Message)
 
-
-class NotAMessageError(ValueError):
-    """Invalid JSON, or JSON that does not fit the message. The text is the error message of Go."""
-
-
-class Fraction(str):
-    """A number with a fraction, an exponent or too many digits, as text. No field accepts one."""
+# Writing
 
 
 def to_json(message: Message) -> str:
@@ -60,20 +54,28 @@ def written(value: object) -> str:
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False).translate(ESCAPED)
 
 
+# Reading
+
+
+class InvalidJsonError(ValueError):
+    """Text that is not JSON, or JSON that does not fit the message. The client gets the text of the error."""
+
+
 def from_json(kind: type[AnyMessage], text: str) -> AnyMessage:
     """Return the first message in a text, or an empty message if the text is empty. Raises like `all_from_json`."""
     return next(all_from_json(kind, text), kind())
 
 
 def all_from_json(kind: type[AnyMessage], text: str) -> Iterator[AnyMessage]:
-    """Yield the messages before the first invalid one. Raises NotAMessageError if it is the first."""
-    position = first = after_space(text, 0)
+    """Yield the messages before the first invalid one. Raises InvalidJsonError if it is the first."""
+    first = after_space(text, 0)
+    position = first
     while position < len(text):
         message = kind()
         try:
-            value, end = parse(DECODER.raw_decode, text, position)
+            value, end = parse(text, position)
             fill(message, value)
-        except NotAMessageError:
+        except InvalidJsonError:
             if position == first:
                 raise
             return
@@ -81,98 +83,44 @@ def all_from_json(kind: type[AnyMessage], text: str) -> Iterator[AnyMessage]:
         position = after_space(text, end)
 
 
-def parse(decode: Callable[..., Any], *arguments: str | int, at_end: str = "unexpected EOF") -> Any:
-    """Call a method of the JSON decoder. Raises NotAMessageError, with the text `at_end` if the JSON is incomplete."""
+SPACE = re.compile(r"[ \t\r\n]*")
+
+
+def after_space(text: str, position: int) -> int:
+    return SPACE.match(text, position).end()  # type: ignore[union-attr]  # it always matches
+
+
+def parse(text: str, position: int) -> tuple[object, int]:
+    """Return the JSON value that begins at a position, and its end. Raises InvalidJsonError."""
     try:
-        return decode(*arguments)
+        return DECODER.raw_decode(text, position)
     except json.JSONDecodeError as error:
-        raise NotAMessageError(syntax_error(error) or at_end) from None
+        reason = error.msg.removesuffix(" at").removesuffix(" starting").lower()
+        raise InvalidJsonError(f"invalid JSON at line {error.lineno}, column {error.colno}: {reason}") from None
     except RecursionError:
-        raise NotAMessageError("exceeded max depth") from None
+        raise InvalidJsonError("invalid JSON: lists or objects are nested too deeply") from None
 
 
-def no_number(text: str) -> object:
-    """Reject NaN and Infinity, which Python's decoder accepts."""
-    raise NotAMessageError(f"invalid character {quoted(text.lstrip('-')[0])} looking for beginning of value")
-
+NOT_AN_INTEGER = object()
+"""Stands for a number with a fraction, an exponent or too many digits. It is only allowed in an unknown field."""
 
 MAX_DIGITS = 20
 """Maximum length of a 64-bit number, including its sign."""
 
 
-def integer(text: str) -> int | Fraction:
-    """Return the integer, or a Fraction if it is too long for any field (and for `int`)."""
-    return int(text) if len(text) <= MAX_DIGITS else Fraction(text)
+def parse_integer(text: str) -> object:
+    """Return an integer, or NOT_AN_INTEGER if it is too long for any field: `int` raises for thousands of digits."""
+    return int(text) if len(text) <= MAX_DIGITS else NOT_AN_INTEGER
 
 
-DECODER = json.JSONDecoder(parse_int=integer, parse_float=Fraction, parse_constant=no_number)
+def refuse_constant(name: str) -> object:
+    """Refuse NaN and Infinity, which Python's decoder accepts."""
+    raise InvalidJsonError(f"invalid JSON: {name} is not a number")
 
 
-def after_space(text: str, position: int) -> int:
-    return re.compile(r"[ \t\r\n]*").match(text, position).end()  # type: ignore[union-attr]  # it always matches
-
-
-EXPECTED = {
-    "Expecting property name enclosed in double quotes": "looking for beginning of object key string",
-    "Illegal trailing comma before end of object": "looking for beginning of object key string",
-    "Expecting ':' delimiter": "after object key",
-    "Invalid control character at": "in string literal",
-}
-
-MAX_EXPLAINED_CHARACTERS = 10_000
-"""Errors after this position get a shorter text: finding their context takes too long."""
-
-LITERALS = {literal[0]: literal for literal in ("null", "true", "false")}
-
-
-def syntax_error(error: json.JSONDecodeError) -> str:
-    """Return Go's text for an error; an empty one if the JSON is incomplete."""
-    text, position = error.doc, error.pos
-    if literal := LITERALS.get(text[position : position + 1]):
-        for wanted, found in zip(literal, text[position:], strict=False):
-            if wanted != found:
-                return f"invalid character {quoted(found)} in literal {literal} (expecting '{wanted}')"
-        return ""
-    if position >= len(text) or error.msg.startswith("Unterminated string"):
-        return ""
-    character = quoted(text[position])
-    if error.msg != "Expecting ',' delimiter":
-        return f"invalid character {character} {EXPECTED.get(error.msg, 'looking for beginning of value')}"
-    if position > MAX_EXPLAINED_CHARACTERS:
-        return f"invalid character {character}"
-    # The text before the error is valid, so the innermost open bracket shows whether this is an object or an array.
-    is_object = innermost(text[:position]) == "{"
-    return f"invalid character {character} {'after object key:value pair' if is_object else 'after array element'}"
-
-
-def quoted(character: str) -> str:
-    """Return a character with quotes, in Go's notation."""
-    return {"'": "'\\''", '"': "'\"'"}.get(character, f"'{character}'")
-
-
-def innermost(text: str) -> str:
-    """Return the innermost bracket that is still open at the end of a text."""
-    depth = 0
-    for character in reversed(re.sub(r'"[^"\\]*(\\.[^"\\]*)*"', "", text)):
-        depth += {"}": 1, "]": 1, "{": -1, "[": -1}.get(character, 0)
-        if depth < 0:
-            return character
-    return ""
-
-
-RAW_OBJECT = "map[string]json.RawMessage"
-RAW_LIST = "[]json.RawMessage"
-
-KINDS: dict[type, str] = {bool: "bool", int: "number", Fraction: "number", str: "string", list: "array", dict: "object"}
-
-
-def mismatch(value: object, wanted: str) -> NotAMessageError:
-    """Return the error for a value of the wrong type, with the number if one is expected."""
-    shown = KINDS[type(value)]
-    if shown == "number" and wanted not in ("[]uint8", "bool", "string", RAW_LIST, RAW_OBJECT):
-        shown += f" {value}"
-    return NotAMessageError(f"json: cannot unmarshal {shown} into Go value of type {wanted}")
-
+DECODER = json.JSONDecoder(
+    parse_int=parse_integer, parse_float=lambda _: NOT_AN_INTEGER, parse_constant=refuse_constant
+)
 
 MAX_NESTING = 100
 """Maximum nesting of messages, as in protobuf. Only transactions can be nested this deep."""
@@ -185,11 +133,11 @@ def fill(message: Message, value: object, level: int = 0) -> None:
     if value is None:
         return
     if not isinstance(value, dict):
-        raise mismatch(value, RAW_OBJECT)
-    fields = message.DESCRIPTOR.fields_by_name
-    camel = message.DESCRIPTOR.fields_by_camelcase_name
+        raise InvalidJsonError(f"invalid JSON for {message.DESCRIPTOR.name}: expected an object")
+    by_name = message.DESCRIPTOR.fields_by_name
+    by_camel_case = message.DESCRIPTOR.fields_by_camelcase_name
     for name, each in value.items():
-        field = fields.get(name) or camel.get(name)
+        field = by_name.get(name) or by_camel_case.get(name)
         if field is not None and each is not None:
             set_field(message, cast("FieldDescriptor", field), each, level)
 
@@ -197,7 +145,7 @@ def fill(message: Message, value: object, level: int = 0) -> None:
 def set_field(message: Message, field: FieldDescriptor, value: object, level: int) -> None:
     if field.is_repeated:
         if not isinstance(value, list):
-            raise mismatch(value, RAW_LIST)
+            raise invalid_field(field, "a list")
         if field.message_type is not None:
             for each in value:
                 fill(getattr(message, field.name).add(), each, level + 1)
@@ -210,71 +158,68 @@ def set_field(message: Message, field: FieldDescriptor, value: object, level: in
         setattr(message, field.name, scalar(field, value))
 
 
+def invalid_field(field: FieldDescriptor, expected: str) -> InvalidJsonError:
+    """Return the error for the value of a field. It does not repeat the value, which may have megabytes."""
+    return InvalidJsonError(f"invalid JSON in field {field.name}: expected {expected}")
+
+
 INTEGERS = {
-    FieldDescriptor.TYPE_INT64: ("int64", -(2**63), 2**63 - 1),
-    FieldDescriptor.TYPE_UINT64: ("uint64", 0, 2**64 - 1),
-    FieldDescriptor.TYPE_UINT32: ("uint32", 0, 2**32 - 1),
+    FieldDescriptor.TYPE_INT64: range(-(2**63), 2**63),
+    FieldDescriptor.TYPE_UINT64: range(2**64),
+    FieldDescriptor.TYPE_UINT32: range(2**32),
 }
+ENUM_NUMBERS = range(-(2**31), 2**31)
+BYTE_VALUES = range(256)
+
+QUOTED_INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
+"""An integer in a string, the usual form of 64-bit numbers: JavaScript would round them."""
 
 
 def scalar(field: FieldDescriptor, value: object) -> object:
-    """Return the value of a field that is no message. Integers may be in strings, and enums may be names."""
+    """Return the value of a field that is not a message. Integers may be in strings, and enums may be names."""
     if field.type == FieldDescriptor.TYPE_BYTES:
-        return bytes_from(value)
+        return bytes_from(field, value)
     if field.type == FieldDescriptor.TYPE_ENUM:
-        return enum_number(cast("EnumDescriptor", field.enum_type), value)
+        return enum_number(field, value)
     if field.type in INTEGERS:
-        number = parse(DECODER.decode, value, at_end="unexpected end of JSON input") if type(value) is str else value
-        return integer_within(number, *INTEGERS[field.type])
-    expected, name = (bool, "bool") if field.type == FieldDescriptor.TYPE_BOOL else (str, "string")
-    if type(value) is not expected:
-        raise mismatch(value, name)
+        if type(value) is str:
+            quoted = QUOTED_INTEGER.fullmatch(value.strip(" \t\r\n"))
+            value = parse_integer(quoted[0]) if quoted else NOT_AN_INTEGER
+        return integer_within(field, value, INTEGERS[field.type])
+    if field.type == FieldDescriptor.TYPE_BOOL:
+        if type(value) is not bool:
+            raise invalid_field(field, "true or false")
+    elif type(value) is not str:
+        raise invalid_field(field, "a string")
     return value
 
 
-def integer_within(value: object, name: str, least: int, greatest: int) -> int:
-    """Return an integer if it is in the range of a type of Go."""
-    if type(value) is not int or not least <= value <= greatest:
-        raise mismatch(value, name)
+def integer_within(field: FieldDescriptor, value: object, allowed: range) -> int:
+    if type(value) is not int or value not in allowed:  # not `isinstance`: to Python, true is an integer
+        raise invalid_field(field, f"an integer from {allowed.start} to {allowed.stop - 1}")
     return value
 
 
-def enum_number(enum: EnumDescriptor, value: object) -> int:
-    """Return an enum's number from its name or number."""
-    if type(value) is not str:
-        return integer_within(value, "protoreflect.EnumNumber", -(2**31), 2**31 - 1)
-    if value not in enum.values_by_name:
-        quoted = json.JSONEncoder(ensure_ascii=False).encode
-        raise NotAMessageError(f"unknown value {quoted(quoted(value))} for enum {enum.full_name}")
-    return int(enum.values_by_name[value].number)
+def enum_number(field: FieldDescriptor, value: object) -> int:
+    """Return an enum's number from its name or number. As in protobuf, the number need not have a name."""
+    by_name = cast("EnumDescriptor", field.enum_type).values_by_name
+    if type(value) is int and value in ENUM_NUMBERS:
+        return value
+    if type(value) is str and value in by_name:
+        return int(by_name[value].number)
+    raise invalid_field(field, f"one of {', '.join(by_name)}")
 
 
-BASE64_DIGITS = string.ascii_letters + string.digits + "+/"
+BASE64 = re.compile(r"[A-Za-z0-9+/]*+={0,2}")
+"""Base64, if its length is a multiple of 4. Even with `validate`, some versions of `b64decode` accept more padding."""
 
 
-def bytes_from(value: object) -> bytes:
-    """Return bytes from base64, or from a list of numbers, in which null counts as 0."""
+def bytes_from(field: FieldDescriptor, value: object) -> bytes:
+    """Return bytes from base64, which may have line breaks, or from a list of numbers, in which null counts as 0."""
     if type(value) is list:
-        return bytes(0 if each is None else integer_within(each, "uint8", 0, 255) for each in value)
-    if type(value) is not str:
-        raise mismatch(value, "[]uint8")
-    text = value.replace("\r", "").replace("\n", "")
-    position = base64_error(text)
-    if position is not None:
-        raise NotAMessageError(f"illegal base64 data at input byte {position}")
-    return b64decode(text)
-
-
-def base64_error(text: str) -> int | None:
-    """Return the position of the first base64 error as Go counts it, or None if there is none."""
-    end = len(text) - len(text.lstrip(BASE64_DIGITS))
-    quantum = end % 4
-    if end == len(text):
-        return end - quantum if quantum else None
-    if text[end] != "=" or quantum < 2:
-        return end
-    if quantum == 2:
-        if text[end + 1 : end + 2] != "=":
-            return end if text[end + 1 :] else len(text)
-        end += 1
-    return end + 1 if text[end + 1 :] else None
+        return bytes(0 if each is None else integer_within(field, each, BYTE_VALUES) for each in value)
+    if type(value) is str:
+        text = value.replace("\r", "").replace("\n", "")
+        if len(text) % 4 == 0 and BASE64.fullmatch(text):
+            return b64decode(text)
+    raise invalid_field(field, "a string in base64, with padding")
