@@ -1,8 +1,8 @@
 """Limits of an exploration: reaching one makes the verdict "inconclusive", never "holds"."""
 
 import math
+import mmap
 import os
-import resource
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -12,71 +12,98 @@ from dataclasses import dataclass, replace
 from raftproof.errors import UsageError
 
 PROGRESS_SECONDS = 0.25
+"""The shortest time between two reports of progress."""
+
+
+# The functions that measure the machine also work without the modules and calls of Unix. They then know less.
 
 
 def available_cores() -> int:
-    return len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count() or 1
+    """Return the number of cores that this process may use."""
+    try:
+        return len(os.sched_getaffinity(0))
+    except AttributeError:
+        return os.cpu_count() or 1
 
 
-def default_memory() -> int:
-    """Return three quarters of the memory of this machine or container, in bytes."""
-    size = os.sysconf("SC_PHYS_PAGES") * resource.getpagesize()
+def default_memory() -> int | None:
+    """Return three quarters of the memory of this machine or container, in bytes; None if it is unknown."""
+    try:
+        size = os.sysconf("SC_PHYS_PAGES") * mmap.PAGESIZE
+    except AttributeError:
+        return None
     with suppress(OSError, ValueError), open("/sys/fs/cgroup/memory.max", encoding="ascii") as limit:
         size = min(size, int(limit.read()))
     return size * 3 // 4
 
 
 def peak_memory() -> int:
+    """Return the greatest resident memory of this process so far, in bytes; 0 if it is unknown."""
+    try:
+        import resource
+    except ImportError:
+        return 0
     peak = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss
     return peak if sys.platform == "darwin" else peak * 1024
 
 
 def used_memory() -> int:
-    """Return the resident memory of this process in bytes, or its peak where unavailable.
+    """Return the resident memory of this process in bytes; without /proc, its peak.
 
-    So memory that was used only for compiling does not count against a limit.
+    Limits use this and not the peak, so that memory that was used only for compiling does not count.
     """
     try:
         with open("/proc/self/statm", encoding="ascii") as pages:
-            return int(pages.read().split()[1]) * resource.getpagesize()
+            return int(pages.read().split()[1]) * mmap.PAGESIZE
     except OSError:
         return peak_memory()
 
 
 @dataclass(frozen=True)
 class Progress:
-    """Progress of an exploration; `note` names a slow task other than the exploration itself.
-
-    In covering mode, the figures restart with each `round`.
-    """
+    """A report on a running search. In covering mode, the figures restart with each `round`."""
 
     states: int
     transitions: int
     depth: int
     frontier: int
+    """States that were found, but not expanded yet."""
+
     seconds: float
     note: str = ""
+    """A slow task other than the search itself, such as compiling. A report with a note has no figures."""
+
     round: int = 1
 
 
 @dataclass(frozen=True)
 class Limits:
-    """Limits of an exploration; None is no limit.
-
-    `max_states` distinct states, `max_depth` steps from the initial state, `max_seconds`, `max_memory` bytes (of the
-    whole Python process). Seconds do not count before the explorer is compiled.
-    """
+    """Limits of an exploration; None is no limit. Raises UsageError for an invalid one."""
 
     max_states: int | None = None
+    """Distinct states."""
+
     max_depth: int | None = None
+    """Steps from the initial state."""
+
     max_seconds: float | None = None
+    """Seconds do not count before the explorer is compiled, so a first run has the same verdict as later ones."""
+
     max_memory: int | None = None
+    """Bytes of the whole Python process."""
 
     def __post_init__(self) -> None:
-        for name, least in (("max_states", 1), ("max_depth", 0), ("max_seconds", 0), ("max_memory", 1)):
-            value = getattr(self, name)
-            if value is not None and not least <= value < math.inf:
-                raise UsageError(f"{name} must be at least {least}, not {value}")
+        _require_at_least("max_states", self.max_states, 1)
+        _require_at_least("max_depth", self.max_depth, 0)
+        _require_at_least("max_seconds", self.max_seconds, 0)
+        _require_at_least("max_memory", self.max_memory, 1)
+        if self.max_memory is not None and not used_memory():
+            raise UsageError("max_memory is not supported on this system: the memory in use cannot be measured")
+
+
+def _require_at_least(name: str, value: float | None, least: int) -> None:
+    if value is not None and not least <= value < math.inf:
+        raise UsageError(f"{name} must be at least {least}, not {value}")
 
 
 class LimitError(Exception):
@@ -109,7 +136,11 @@ SEARCH_CLOCK = SearchClock()
 
 
 class Budget:
-    """Checks time and memory regularly, and reports progress."""
+    """The limits of one search. The search calls it regularly; it checks time and memory, and reports progress.
+
+    It has two clocks. `seconds` is the time that the user has waited. `max_seconds` counts on `SEARCH_CLOCK`, and not
+    between `pause` and `resume`.
+    """
 
     def __init__(self, limits: Limits, progress: Callable[[Progress], None] | None) -> None:
         self._limits = limits
@@ -122,7 +153,8 @@ class Budget:
 
     def continue_from(self, earlier: "Budget") -> None:
         """Count the time of an earlier search too."""
-        self._start, self._counted_from = earlier._start, earlier._counted_from
+        self._start = earlier._start
+        self._counted_from = earlier._counted_from
 
     def pause(self) -> None:
         """Stop counting time for `max_seconds`."""
@@ -145,12 +177,13 @@ class Budget:
     def note(self, text: str) -> bool:
         """Report a slow task; return whether anybody gets reports."""
         if self._progress:
-            self._progress(Progress(0, 0, 0, 0, self.seconds, text))
+            self._progress(Progress(states=0, transitions=0, depth=0, frontier=0, seconds=self.seconds, note=text))
         return self._progress is not None
 
     def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> str | None:
         """Report progress if it is due; return the limit that is reached, if any."""
-        limits, now = self._limits, time.monotonic()
+        limits = self._limits
+        now = time.monotonic()
         if self._progress and now - self._reported >= PROGRESS_SECONDS:
             self._reported = now
             self._progress(Progress(states, transitions, depth, frontier, now - self._start, round=self.round))
@@ -165,7 +198,8 @@ class Budget:
 
     def require_within_limits(self, states: int, transitions: int, depth: int, frontier: int) -> None:
         """Report progress if it is due. Raises LimitError if a limit is reached."""
-        if limit := self.limit_reached(states, transitions, depth, frontier):
+        limit = self.limit_reached(states, transitions, depth, frontier)
+        if limit:
             raise LimitError(limit)
 
     def afford(self, more: int) -> None:

@@ -20,7 +20,10 @@ def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
     try:
         with open(path, "rb", buffering=0, opener=open_without_waiting) as file:
             content = bytearray()
-            while len(content) <= max_bytes and (part := file.read(MIB)):
+            while len(content) <= max_bytes:
+                part = file.read(MIB)
+                if not part:
+                    break
                 content += part
     except OSError as error:
         raise UsageError(f"cannot read {path}: {error.strerror}") from error
@@ -33,6 +36,10 @@ def read_file(path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
 
 def open_without_waiting(path: str, flags: int) -> int:
     """Open a file without waiting for the writer of a FIFO. Reading is blocking."""
-    descriptor = os.open(path, flags | os.O_NONBLOCK)
+    try:
+        nonblocking = os.O_NONBLOCK
+    except AttributeError:  # a system without FIFOs
+        return os.open(path, flags)
+    descriptor = os.open(path, flags | nonblocking)
     os.set_blocking(descriptor, True)
     return descriptor

@@ -1,6 +1,9 @@
 """Calls of functions in other processes: on this machine, or on a Ray cluster. Tasks of lost workers are repeated.
 
-Functions, arguments and results are pickled, so tasks get bounds and names, not systems.
+Functions, arguments and results are pickled, so tasks get bounds and names, not systems. Each task carries a hash of
+the caller's code, and a worker with other code refuses it: its result would be about another program.
+
+`Tasks` runs them in this process, `LocalTasks` in child processes, and `RayTasks` on a cluster.
 """
 
 import hashlib
@@ -15,13 +18,13 @@ import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
-from contextlib import contextmanager, redirect_stdout, suppress
+from contextlib import contextmanager, redirect_stdout
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
 from itertools import islice
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any, NamedTuple, TypeVar
 
 from raftproof.errors import RaftproofError, UsageError
 
@@ -31,6 +34,7 @@ R = TypeVar("R")
 PACKAGES = ("raftspec", "raftimpl", "raftproof")
 
 MAX_RETRIES = 3
+"""How often the task of a worker that died is repeated."""
 
 TASKS_AHEAD = 32
 """Tasks for each worker that are submitted before their results are needed."""
@@ -38,6 +42,13 @@ TASKS_AHEAD = 32
 
 class WorkerLostError(ChildProcessError):
     """The worker of a task died in every attempt."""
+
+
+class TaskOutcome(NamedTuple):
+    """The answer of a worker. An exception travels as a value, so that it differs from the loss of the worker."""
+
+    result: Any = None
+    error: Exception | None = None
 
 
 class Tasks:
@@ -59,7 +70,7 @@ class Tasks:
 class RemoteTasks(Tasks):
     """Tasks in other processes. They are cancelled when the iterator of their results is closed."""
 
-    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
         raise NotImplementedError
 
     def _cancel_all(self) -> None:
@@ -80,16 +91,19 @@ class RemoteTasks(Tasks):
         try:
             running = dict(islice(futures, width))
             while running:
-                future, result = next(as_completed(running)), None
-                with suppress(WorkerLostError):
+                future = next(as_completed(running))
+                try:
                     result = result_of(future)
+                except WorkerLostError:
+                    result = None
                 yield running.pop(future), result
                 running.update(islice(futures, 1))
         finally:
             self._cancel_all()
 
 
-def result_of(future: Future[Any]) -> Any:
+def result_of(future: Future[TaskOutcome]) -> Any:
+    """Wait for a task; return its result or raise its exception. Raises WorkerLostError."""
     try:
         result, error = future.result()
     except Exception as lost:
@@ -99,26 +113,34 @@ def result_of(future: Future[Any]) -> Any:
     return result
 
 
-def call(
-    code: Callable[[], str], expected: str, function: Callable[[T], R], item: T
-) -> tuple[R | None, Exception | None]:
+def call(code: Callable[[], str], expected: str, function: Callable[[T], R], item: T) -> TaskOutcome:
     """Execute a task in a worker; return its result or its exception."""
     try:
         if code() != expected:
-            raise UsageError(f"the worker on {os.uname().nodename} has another version of raftproof or of the rules")
-        return function(item), None
+            raise UsageError(f"the worker on {socket.gethostname()} has another version of raftproof or of the rules")
+        return TaskOutcome(result=function(item))
     except RaftproofError as error:
-        return None, RaftproofError(str(error))  # not all subclasses can be unpickled
+        return TaskOutcome(error=RaftproofError(str(error)))  # not all subclasses can be unpickled
     except Exception as error:
         error.add_note(f"in a worker: {traceback.format_exc()}")
-        return None, error
+        return TaskOutcome(error=error)
+    except SystemExit as error:
+        # Without this, the worker would end, and its task would be repeated as if it had lacked memory.
+        frame, line = list(traceback.walk_tb(error.__traceback__))[-1]
+        if frame.f_globals.get("__name__", "").startswith("ray."):
+            raise  # Ray is stopping this worker
+        text = f"the code in a worker raised SystemExit({error.code!r}) at {frame.f_code.co_filename}:{line}"
+        return TaskOutcome(error=RaftproofError(text))
 
 
 @cache
 def source_digest() -> str:
     """Return a hash of the code of raftproof."""
     packages: list[Any] = [find_spec(name) for name in PACKAGES]
-    return digest_of(path for package in packages for path in sorted(Path(package.origin).parent.rglob("[!.]*.py")))
+    files: list[Path] = []
+    for package in packages:
+        files += sorted(Path(package.origin).parent.rglob("[!.]*.py"))
+    return digest_of(files)
 
 
 def digest_of(files: Iterable[Path]) -> str:
@@ -126,17 +148,25 @@ def digest_of(files: Iterable[Path]) -> str:
 
 
 class LocalTasks(RemoteTasks):
-    """A process for each task. Unlike those of multiprocessing, it ends with this process, even after kill -9."""
+    """A process for each task. Unlike those of multiprocessing, it ends with this process, even after kill -9.
+
+    That works by a *lifeline*: a pipe to which nobody writes. Only this process has its writing end, and each worker
+    waits for the end of the file. Closing the pipe also cancels all tasks.
+    """
 
     def __init__(self, width: int) -> None:
-        self.width, self._threads = width, ThreadPoolExecutor(width)
-        self._lifeline = os.pipe()
+        self.width = width
+        self._open()
 
-    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
+    def _open(self) -> None:
+        self._threads = ThreadPoolExecutor(self.width)
+        self._lifeline_reader, self._lifeline_writer = os.pipe()
+
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
         return self._threads.submit(self._run, pickle.dumps((source_digest, source_digest(), function, item)))
 
     def _run(self, task: bytes) -> Any:
-        lifeline = self._lifeline[0]
+        lifeline = self._lifeline_reader
         command = [sys.executable, "-P", "-c", f"from {__name__} import work; work({lifeline})"]
         environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
         for _ in range(1 + MAX_RETRIES):
@@ -148,15 +178,20 @@ class LocalTasks(RemoteTasks):
         raise WorkerLostError(f"the process ended with status {done.returncode}")
 
     def _cancel_all(self) -> None:
-        os.close(self._lifeline[1])
+        os.close(self._lifeline_writer)
         self._threads.shutdown(cancel_futures=True)
-        os.close(self._lifeline[0])
-        self._threads, self._lifeline = ThreadPoolExecutor(self.width), os.pipe()
+        os.close(self._lifeline_reader)
+        self._open()
 
 
 def work(lifeline: int) -> None:
     """Execute the task on stdin, and write its result to stdout. Stop when the pipe `lifeline` is closed."""
-    threading.Thread(target=lambda: os.read(lifeline, 1) or os._exit(0), daemon=True).start()
+
+    def exit_with_parent() -> None:
+        os.read(lifeline, 1)
+        os._exit(0)
+
+    threading.Thread(target=exit_with_parent, daemon=True).start()
     with open(os.dup(1), "wb") as results:
         os.dup2(2, 1)  # a model may print
         pickle.dump(call(*pickle.load(sys.stdin.buffer)), results)
@@ -167,19 +202,27 @@ class RayTasks(RemoteTasks):
     """Tasks of a Ray cluster, one for each of its CPUs."""
 
     def __init__(self, ray: Any, code: Callable[[], str], shares_memory: bool) -> None:
-        self._ray, self._code, self.shares_memory = ray, (code, code()), shares_memory
+        self._ray = ray
+        self._code = code
+        self._digest = code()
+        self.shares_memory = shares_memory
         self.width = max(1, int(ray.cluster_resources().get("CPU", 1)))
-        self._calls = [ray.remote(max_retries=MAX_RETRIES, max_calls=calls)(call) for calls in (0, 1)]
+        self._call_in_any_process = ray.remote(max_retries=MAX_RETRIES, max_calls=0)(call)
+        self._call_in_new_process = ray.remote(max_retries=MAX_RETRIES, max_calls=1)(call)
         self._running: set[Any] = set()
 
-    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[Any]:
-        self._running.add(task := self._calls[in_new_process].remote(*self._code, function, item))
-        future: Future[Any] = task.future()
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
+        remote_call = self._call_in_new_process if in_new_process else self._call_in_any_process
+        task = remote_call.remote(self._code, self._digest, function, item)
+        self._running.add(task)
+        future: Future[TaskOutcome] = task.future()
         future.add_done_callback(lambda _: self._running.discard(task))
         return future
 
     def _cancel_all(self) -> None:
-        for task in list(self._running) if self._ray.is_initialized() else ():
+        if not self._ray.is_initialized():
+            return
+        for task in list(self._running):
             self._ray.cancel(task, force=True)
 
 
@@ -193,8 +236,10 @@ def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> It
         yield Tasks()
         return
     options: dict[str, Any] = {"address": address}
-    if local := re.fullmatch(r"local(?::([1-9]\d{0,2}))?", address):
-        options = {"address": "local", "num_cpus": local[1] and int(local[1]), "include_dashboard": False}
+    local = re.fullmatch(r"local(?::(?P<workers>[1-9]\d{0,2}))?", address)
+    if local:
+        workers = int(local["workers"]) if local["workers"] else None
+        options = {"address": "local", "num_cpus": workers, "include_dashboard": False}
     elif address != "auto":
         require_reachable(address)
     if not find_spec("ray"):
@@ -214,11 +259,12 @@ def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> It
 
 def require_reachable(address: str) -> None:
     """Raise UsageError at once: Ray would try for many minutes."""
-    found = re.fullmatch(r"(?:ray://)?([\w.-]+):(\d{1,5})", address)
-    if not found or found[1] == "local":
+    found = re.fullmatch(r"(?:ray://)?(?P<host>[\w.-]+):(?P<port>\d{1,5})", address)
+    if not found or found["host"] == "local":
         raise UsageError(f"invalid --ray {address!r}: expected HOST:PORT, auto, local or local:WORKERS")
     try:
-        with socket.create_connection((found[1], int(found[2])), timeout=10) as connection:
+        with socket.create_connection((found["host"], int(found["port"])), timeout=10) as connection:
+            # The head of a cluster speaks gRPC, so it answers the preface of HTTP/2. Its dashboard does not.
             connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
             if not os.environ.get("RAY_USE_TLS") and connection.recv(1) != b"\0":  # a short frame of HTTP/2
                 raise ConnectionError("expected the port of the head, usually 6379")

@@ -212,8 +212,8 @@ def run_suite(
     """
     limits = limits or Limits()
     width = min(tasks.width, len(suite))
-    if tasks.shares_memory:
-        memory = limits.max_memory or default_memory()
+    memory = limits.max_memory or default_memory()
+    if tasks.shares_memory and memory:
         width = max(1, min(width, memory // MIN_PARTITION_BYTES))
         limits = replace(limits, max_memory=memory // width)
     budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)

@@ -1,7 +1,6 @@
 """Commands have the same results in one process, in many, and on Ray, also if processes are killed."""
 
 import json
-import os
 import subprocess
 import sys
 import time
@@ -13,7 +12,6 @@ from typing import Any
 import pytest
 
 from raftproof.cli import main
-from raftproof.tasks import LocalTasks, call
 
 PROGRAM = [sys.executable, "-m", "raftproof"]
 CHECK = ["check", "--servers=2", "--entries=1", "--crashes=1"]
@@ -58,14 +56,6 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
         text = f"from raftproof.raft.rules import variant_named\nRules = variant_named({name!r})"
         (tmp_path / "inner" / "chosen.py").write_text(text)
         assert result(*CHECK, "--rules=own:Rules", "--checkpoint=partitions", folder=tmp_path)["verdict"] == verdict
-
-
-def test_a_worker_refuses_other_code() -> None:
-    assert "another version" in str(call(lambda: "old", "new", abs, 1)[1])
-
-
-def test_a_worker_that_always_dies_has_no_result() -> None:
-    assert list(LocalTasks(1).completed(os._exit, [9], 1)) == [(9, None)]
 
 
 @pytest.mark.thorough

@@ -3,10 +3,10 @@
 All installations on a machine share the cache, and of several processes that need a kernel one compiles it.
 """
 
-import fcntl
 import functools
 import hashlib
 import threading
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +17,9 @@ from numba.core.caching import UserProvidedCacheLocator
 from numba.extending import intrinsic
 
 from raftproof.budget import SEARCH_CLOCK
-from raftproof.engine.jit.kernel import Function, cache_folder
+from raftproof.engine.jit.cache import cache_folder, locked
+
+Function = Callable[..., Any]
 
 CACHE = cache_folder()
 
@@ -37,23 +39,25 @@ class CacheLocator(UserProvidedCacheLocator):  # type: ignore[misc]
 
 
 def cached(function: Function) -> Function:
+    """Return a function that is compiled on its first call, or loaded from the cache."""
     options = {"nogil": True, "error_model": "numpy", "_nrt": False}
     if CACHE is None:
         return numba.njit(function, **options)  # type: ignore[no-any-return]
+    # The setting is global, so it is changed only for this call: the user's program may use numba too.
     others = numba.config.CACHE_LOCATOR_CLASSES
     numba.config.CACHE_LOCATOR_CLASSES = f"{__name__}.{CacheLocator.__name__}"
     try:
         compiled: Any = numba.njit(function, cache=True, **options)
     finally:
         numba.config.CACHE_LOCATOR_CLASSES = others
-    compiled.compile = one_at_a_time(compiled.compile, CACHE / f"{function.__module__}.{function.__name__}.lock")
+    compiled.compile = one_at_a_time(compiled.compile, f"{function.__module__}.{function.__name__}")
     return compiled  # type: ignore[no-any-return]
 
 
 COMPILING = threading.RLock()
 
 
-def one_at_a_time(compile_or_load: Function, lock: Path) -> Function:
+def one_at_a_time(compile_or_load: Function, lock: str) -> Function:
     """Let one process compile a kernel, while the others wait to load it.
 
     A kernel's compilation asks for those that it calls. So a thread that waits for a file must not hold what another
@@ -62,8 +66,7 @@ def one_at_a_time(compile_or_load: Function, lock: Path) -> Function:
 
     @functools.wraps(compile_or_load)
     def compile_alone(signature: object) -> object:
-        with COMPILING, SEARCH_CLOCK.stopped(), lock.open("w") as file:
-            fcntl.flock(file, fcntl.LOCK_EX)
+        with COMPILING, SEARCH_CLOCK.stopped(), locked(lock):
             return compile_or_load(signature)
 
     return compile_alone
@@ -74,12 +77,13 @@ def inlined(function: Function) -> Function:
     return compiled
 
 
-def prefetching(_: Function) -> Function:
+def inlined_prefetch() -> Function:
     return inlined(lambda array, position: prefetch(array, position))
 
 
 @intrinsic
 def prefetch(typing_context, array, position):
+    """Emit the processor's prefetch instruction for `array[position]`, which numba does not offer."""
     del typing_context
 
     def generate(context, builder, signature, arguments):
@@ -88,7 +92,9 @@ def prefetch(typing_context, array, position):
         number = ir.IntType(32)
         fetch = ir.FunctionType(ir.VoidType(), [address.type, number, number, number])
         function = cgutils.get_or_insert_function(builder.module, fetch, "llvm.prefetch.p0")
-        for_reading, keep_longest, data = number(0), number(3), number(1)
+        for_reading = number(0)
+        keep_longest = number(3)
+        data = number(1)
         builder.call(function, [address, for_reading, keep_longest, data])
         return context.get_dummy_value()
 

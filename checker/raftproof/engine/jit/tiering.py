@@ -1,26 +1,31 @@
 """Starts a search in plain Python, and switches to machine code when that pays.
 
-On a new machine, another process compiles while the search continues. The moment of the switch changes no result.
-RAFTPROOF_KERNELS=compiled or RAFTPROOF_KERNELS=interpreted fixes the way.
+A small search ends before numba could even be imported. A larger one loads the machine code from the cache. On a new
+machine, another process fills the cache while the search continues. The moment of the switch changes no result.
+
+RAFTPROOF_KERNELS=compiled or RAFTPROOF_KERNELS=interpreted turns the switch off.
 """
 
 import logging
 import os
 import subprocess
 import sys
+import threading
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
-from typing import Any
+from contextlib import contextmanager
 
 import numpy as np
 
 from raftproof.budget import Budget
-from raftproof.engine.jit.kernel import IS_INTERPRETED, cache_folder
-from raftproof.model import Send, Step, System, recoverable
+from raftproof.engine.jit.cache import cache_folder, is_compiled
+from raftproof.engine.jit.kernel import IS_INTERPRETED
 
-LOAD_AFTER_S, COMPILE_AFTER_S = 0.1, 2.0
-"""Processor time in plain Python before machine code is loaded from the cache, or compiled."""
+LOAD_AFTER_S = 0.1
+"""Processor time in plain Python before machine code is loaded from the cache."""
+
+COMPILE_AFTER_S = 2.0
+"""Processor time in plain Python before machine code is compiled, if the cache does not have it."""
 
 ANNOUNCEMENT = "compiling the explorer, once on this machine; until then the search is slow, and has no time limit"
 
@@ -43,50 +48,39 @@ class Compilation:
     """Decides how the kernels of one search run. The time until they are compiled does not count for `budget`."""
 
     def __init__(self, mode: str, budget: Budget) -> None:
-        self._mode, self._budget = mode, budget
-        self._way = os.environ.get("RAFTPROOF_KERNELS")
+        self._mode = mode
+        self._budget = budget
+        self._forced = os.environ.get("RAFTPROOF_KERNELS")
         self._compiler: subprocess.Popen[bytes] | None = None
         self._start = time.process_time()
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Enclose the search. If it ends first, the compiler is stopped; finished kernels stay in the cache."""
-        is_slow = self._way not in ("compiled", "interpreted") and self._mode not in LOADED
-        if is_slow:
+        """Enclose the search."""
+        will_switch = self._forced not in ("compiled", "interpreted") and self._mode not in LOADED
+        if will_switch:
             self._budget.pause()
         try:
-            with interpreting(is_slow or self._way == "interpreted"):
+            with interpreting(will_switch or self._forced == "interpreted"):
                 yield
         finally:
             self._budget.resume()
-            if self._compiler:
-                self._compiler.kill()
-                self._compiler.wait()
 
     def advance(self) -> None:
         """Start the compiler, or switch to machine code, if that is due. Call it between two calls of kernels."""
         spent = time.process_time() - self._start
-        if not IS_INTERPRETED.get() or self._way == "interpreted" or spent < LOAD_AFTER_S:
+        if not IS_INTERPRETED.get() or self._forced == "interpreted" or spent < LOAD_AFTER_S:
             return
-        folder = cache_folder()
-        if (folder and (folder / f"{self._mode}.ready").exists()) or (
-            self._compiler and self._compiler.poll() is not None
-        ):
+        # If the compiler has failed, or cannot start, the switch compiles in this process, which shows the error.
+        compiler_has_ended = self._compiler is not None and self._compiler.poll() is not None
+        if is_compiled(self._mode) or compiler_has_ended:
             self._switch()
-        elif not self._compiler and spent >= COMPILE_AFTER_S:
+        elif self._compiler is None and spent >= COMPILE_AFTER_S:
             if not self._budget.note(ANNOUNCEMENT):
                 logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
-            if folder:
-                self._start_compiler()
-            if not self._compiler:
+            self._compiler = start_compiler(self._mode)
+            if self._compiler is None:
                 self._switch()
-
-    def _start_compiler(self) -> None:
-        """Start the other process. If it fails, this process compiles, and shows the error."""
-        command = [sys.executable, "-P", "-c", f"from {__name__} import compile_mode; compile_mode({self._mode!r})"]
-        environment = os.environ | {"RAFTPROOF_KERNELS": "compiled", "PYTHONPATH": os.pathsep.join(sys.path)}
-        with suppress(OSError):
-            self._compiler = subprocess.Popen(command, env=environment, stderr=subprocess.DEVNULL)
 
     def _switch(self) -> None:
         LOADED.add(self._mode)
@@ -94,23 +88,25 @@ class Compilation:
         self._budget.resume()
 
 
-class Sample:
-    """A process with enough states and messages to need all kernels."""
+def start_compiler(mode: str) -> subprocess.Popen[bytes] | None:
+    """Start a process that compiles the kernels of a mode into the cache; return None if that is impossible.
 
-    def initial(self, pid: int) -> int:
-        return 0
-
-    def inputs(self, state: int) -> tuple[int, ...]:
-        return (0, 1) if state < 12 else ()
-
-    def step(self, state: int, input: Any) -> Step | None:
-        return Step(state + 1, (Send(0, (state, input)),)) if isinstance(input, int) else None
-
-
-def compile_mode(mode: Any) -> None:
-    """Compile the kernels of a mode by using them, and record that in the cache."""
-    from raftproof.engine.checking import check
-
-    goals = [recoverable("End", lambda state: state == 12)] if mode == "exact" else []
-    if check(System([Sample()]), goals, mode=mode).complete and (folder := cache_folder()):
-        (folder / f"{mode}.ready").touch()
+    The process outlives the search, and this program too. Otherwise a user whose searches are shorter than the
+    compilation would pay for a part of it in run after run. It shares no stream with this program, so a pipe that reads
+    our output does not wait for it, and it has its own session, so Ctrl-C does not reach it.
+    """
+    if cache_folder() is None:
+        return None
+    try:
+        compiler = subprocess.Popen(
+            [sys.executable, "-P", "-m", "raftproof.engine.precompile", mode],
+            env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)},
+            stdin=subprocess.DEVNULL,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            start_new_session=True,
+        )
+    except OSError:
+        return None
+    threading.Thread(target=compiler.wait, daemon=True).start()  # leaves no zombie
+    return compiler
