@@ -103,7 +103,7 @@ def equal_tokens(one: list[str], other: list[str]) -> int:
 
 def check_part(part: Exploration) -> Result:
     """Explore as the suite does, but without witnesses: "vacuous" would not count as found."""
-    problem = RaftCheck(part.bounds, None, part.claims, "merging", True, code_of(None))
+    problem = RaftCheck(part.bounds, None, part.properties, "merging", True, code_of(None))
     return problem.check((), workers=1, trace_arcs=None)
 
 

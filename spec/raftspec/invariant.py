@@ -4,6 +4,7 @@ The formulas describe votes, logs, acknowledgements and configurations. Their pa
 their meaning.
 """
 
+from raftspec import properties
 from raftspec.logic import *
 from raftspec.raft import *
 
@@ -108,8 +109,8 @@ VOTES = (
         [vote[v, t, c]],
     ),
     claim(
-        "One Vote a Term",
-        "No server votes for two candidates in a term.",
+        properties.ONE_VOTE_A_TERM.name,
+        properties.ONE_VOTE_A_TERM.meaning,
         [v, t, c, d],
         implies(all_of(vote[v, t, c], vote[v, t, d]), c == d),
         [vote[v, t, c], vote[v, t, d]],

@@ -21,6 +21,7 @@ and the proof covers both.
 
 from collections.abc import Callable
 
+from raftspec import properties
 from raftspec.logic import *
 
 SERVER = Sort("Server")
@@ -636,102 +637,86 @@ AXIOMS = (
 
 # Safety properties: of single states (Figure 3), and of steps
 
+
+def formalize(entry: properties.RaftProperty, variables: list[Variable], body: Expression) -> Claim:
+    """Return a property of the catalogue with its formula, which holds for all values of the variables."""
+    return claim(entry.name, entry.meaning, variables, body, source=entry.source)
+
+
 SAFETY = (
-    claim(
-        "Election Safety",
-        "At most one leader is elected in a term.",
+    formalize(
+        properties.ELECTION_SAFETY,
         [n, p],
         implies(all_of(leader[n], leader[p], current_term[n] == current_term[p]), n == p),
-        source="Figure 3; section 5.2",
     ),
-    claim(
-        "Log Matching",
-        "Logs that have an entry with the same index and term are the same up to that index.",
+    formalize(
+        properties.LOG_MATCHING,
         [n, p, i, j],
         implies(
             all_of(j >= 1, j <= i, i <= last_index[n], i <= last_index[p], term_of[log[n, i]] == term_of[log[p, i]]),
             log[n, j] == log[p, j],
         ),
-        source="Figure 3; section 5.3",
     ),
-    claim(
-        "Leader Completeness",
-        "An entry committed in a term is in the logs of the leaders of all later terms.",
+    formalize(
+        properties.LEADER_COMPLETENESS,
         [t, u, i, j],
         implies(
             all_of(committed[t, i], elected[u], t < u, j >= 1, j <= i),
             all_of(i <= leader_last[u], leader_log[u, j] == leader_log[t, j]),
         ),
-        source="Figure 3; section 5.4",
     ),
-    claim(
-        "State Machine Safety",
-        "No two servers apply different entries at an index.",
+    formalize(
+        properties.STATE_MACHINE_SAFETY,
         [n, p, i],
         implies(
             all_of(i >= 1, i <= commit_index[n], i <= commit_index[p]),
             all_of(i <= last_index[n], i <= last_index[p], log[n, i] == log[p, i]),
         ),
-        source="Figure 3; section 5.4.3",
     ),
-    claim(
-        "Leader Has Committed Entries",
-        "A leader has every entry that a server of no later term knows as committed.",
+    formalize(
+        properties.LEADER_HAS_COMMITTED_ENTRIES,
         [n, p, i],
         implies(
             all_of(leader[n], i >= 1, i <= commit_index[p], current_term[p] <= current_term[n]),
             all_of(i <= last_index[n], log[n, i] == log[p, i]),
         ),
-        source="section 5.4",
     ),
-    claim(
-        "Commits Agree",
-        "The leaders of any two terms have committed the same entries, up to the lower of their commit indexes.",
+    formalize(
+        properties.COMMITS_AGREE,
         [t, u, i, k, j],
         implies(all_of(committed[t, i], committed[u, k], j >= 1, j <= i, j <= k), leader_log[t, j] == leader_log[u, j]),
-        source="section 5.4",
     ),
-    claim(
-        "Leaders Hear No Other Leader",
-        "A leader never gets AppendEntries of its term from another server.",
+    formalize(
+        properties.LEADERS_HEAR_NO_OTHER_LEADER,
         [n, m],
         implies(all_of(leader[n], append_sent[m], append_term[m] == current_term[n]), append_leader[m] == n),
-        source="section 5.2",
     ),
 )
 STEPS = (
-    claim(
-        "Leader Append-Only",
-        "A leader never overwrites or deletes entries of its log.",
+    formalize(
+        properties.LEADER_APPEND_ONLY,
         [n, i],
         implies(
             all_of(leader[n], leader.after[n], current_term[n] == current_term.after[n], i >= 1, i <= last_index[n]),
             all_of(i <= last_index.after[n], log.after[n, i] == log[n, i]),
         ),
-        source="Figure 3; section 5.3",
     ),
-    claim(
-        "Terms Never Go Back",
-        "current_term increases monotonically.",
+    formalize(
+        properties.TERMS_NEVER_GO_BACK,
         [n],
         current_term[n] <= current_term.after[n],
-        source="Figure 2, State",
     ),
-    claim(
-        "Committed Entries Stay",
-        "A committed entry stays committed.",
+    formalize(
+        properties.COMMITTED_ENTRIES_STAY,
         [t, i, j],
         implies(
             all_of(committed[t, i], j >= 1, j <= i),
             all_of(committed.after[t, i], leader_log.after[t, j] == leader_log[t, j]),
         ),
-        source="section 5.4",
     ),
-    claim(
-        "Applied Entries Stay",
-        "No server deletes or overwrites applied entries.",
+    formalize(
+        properties.APPLIED_ENTRIES_STAY,
         [n, i],
         implies(all_of(i >= 1, i <= commit_index[n]), all_of(i <= last_index.after[n], log.after[n, i] == log[n, i])),
-        source="section 5.4",
     ),
 )

@@ -26,7 +26,7 @@ def test_every_claim_points_to_what_exists(row: list[str]) -> None:
     _, implemented, checked, proved, tested = (cell.strip() for cell in row)
     for dotted in re.findall(r"`([\w.]+)`", implemented):
         assert resolves(dotted), dotted
-    names = {name for part in SUITE for name in part.claims}
+    names = {name for part in SUITE for name in part.properties}
     for name in filter(None, (part.strip() for part in checked.split(","))):
         assert name in names or name in COMMANDS, name
     for name in filter(None, (part.strip() for part in proved.split(","))):

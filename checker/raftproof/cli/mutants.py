@@ -17,7 +17,7 @@ from raftproof.cli.output import progress_on_stderr, require_folder, require_wri
 from raftproof.cli.results import LABELS, recorded_and_saved
 from raftproof.engine import Result, check
 from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
-from raftproof.raft.properties import claim_named, raft_properties
+from raftproof.raft.properties import property_named, raft_properties
 from raftproof.raft.refinement import NAME, refused_at
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.system import raft_system
@@ -129,7 +129,7 @@ def explore_mutant(
     mutant: Mutant, only: str | None, progress: Callable[[Progress], None] | None = None, workers: int | None = None
 ) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
-    properties = (claim_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
+    properties = (property_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
     return check(system, properties, workers=workers, progress=progress, bounds=mutant.bounds.to_dict())
 

@@ -25,11 +25,11 @@ NAME_WIDTH = max(len(part.name) for part in SUITE)
 
 def explorations_with(names: Sequence[str] | None) -> list[Exploration]:
     """Return the explorations that have one of these properties, by default all. Raises UsageError."""
-    known = dict.fromkeys(name for part in SUITE for name in (*part.claims, *part.witnesses))
+    known = dict.fromkeys(name for part in SUITE for name in (*part.properties, *part.witnesses))
     for name in names or ():
         if name not in known:
             raise UsageError(f"there is no property {name!r} in the suite; there are: {', '.join(known)}")
-    return [part for part in SUITE if not names or {*part.claims, *part.witnesses} & set(names)]
+    return [part for part in SUITE if not names or {*part.properties, *part.witnesses} & set(names)]
 
 
 def print_suite(suite: Sequence[Exploration]) -> None:

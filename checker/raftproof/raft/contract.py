@@ -1,6 +1,7 @@
 """The core's contract with its driver, beyond the specification: outputs, timers, requests and limits.
 
-Each clause yields the faults of one step. The clauses do not call the rules that are checked.
+Each clause yields the faults of one step; `raftspec.properties` has its meaning. The clauses do not call the rules that
+are checked: a changed rule would then agree with itself.
 """
 
 from collections.abc import Callable, Iterator
@@ -12,6 +13,7 @@ from raftproof.model import Deliver, Property, always_step
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Announcement, Crash, Node, applied_after, changed, entries_in, members_in, whole
+from raftspec import properties
 from raftspec.quorum import majority
 
 text_of = RaftLabels().value
@@ -40,7 +42,6 @@ Clause = Callable[[CoreCall], Iterator[str]]
 
 
 def applies_in_order(call: CoreCall) -> Iterator[str]:
-    """The state machine gets exactly the committed entries, in order, each once (Figure 2, All servers)."""
     for position, output in enumerate(call.outputs):
         if isinstance(output, core.Apply | core.Restore):
             last = len(applied_after(call.before.applied, call.outputs[:position]))
@@ -54,7 +55,6 @@ def applies_in_order(call: CoreCall) -> Iterator[str]:
 
 
 def snapshots_match(call: CoreCall) -> Iterator[str]:
-    """A snapshot has the index, the term and the members of the entries that it replaces (section 7)."""
     snapshot = call.after.server.log.snapshot
     if snapshot == call.before.server.log.snapshot:
         return
@@ -67,7 +67,6 @@ def snapshots_match(call: CoreCall) -> Iterator[str]:
 
 
 def timer_follows_leader(call: CoreCall) -> Iterator[str]:
-    """A server resets its election timer when it hears its leader, votes or campaigns; not in vain (Figure 2)."""
     before = call.before.server
     after = call.after.server
     is_of_leader = isinstance(call.input, core.AppendEntries | core.InstallSnapshot)
@@ -89,7 +88,6 @@ def timer_follows_leader(call: CoreCall) -> Iterator[str]:
 
 
 def no_disruption(call: CoreCall) -> Iterator[str]:
-    """No election disturbs a leader that is heard, unless the leader has asked for it (thesis 4.2.3 and 9.6)."""
     before = call.before.server
     is_transfer = isinstance(call.input, core.RequestVote) and call.input.is_transfer
     if call.before.hears_leader and isinstance(call.input, core.VoteRequest) and not is_transfer:
@@ -116,7 +114,6 @@ def has_won_pre_vote(call: CoreCall) -> bool:
 
 
 def does_as_requested(call: CoreCall) -> Iterator[str]:
-    """A leader appends the requested entry and no other. A compaction and a quorum timeout take effect."""
     after = call.after.server
     match call.input:
         case core.CheckQuorum() if leads(after):
@@ -133,7 +130,6 @@ def does_as_requested(call: CoreCall) -> Iterator[str]:
 
 
 def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
-    """Only a follower's answer in the leader's term counts for the reads of a heartbeat round (thesis 6.4)."""
     before = call.before.server
     after = call.after.server
     is_answer = isinstance(call.input, core.AppendEntriesResponse) and call.input.term == after.current_term
@@ -145,7 +141,6 @@ def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
 
 
 def messages_within_limits(call: CoreCall) -> Iterator[str]:
-    """An AppendEntries has no more entries and bytes than allowed, except for a single large entry."""
     for request in call.sent(core.AppendEntries):
         count = len(request.entries)
         size = sum(len(entry.command or b"") for entry in request.entries)
@@ -153,14 +148,14 @@ def messages_within_limits(call: CoreCall) -> Iterator[str]:
             yield f"it sends {count} entries with {size} bytes in one message"
 
 
-CLAUSES: dict[str, Clause] = {
-    "Applies Committed Entries in Order": applies_in_order,
-    "Snapshots Match Their Entries": snapshots_match,
-    "Election Timer Follows the Leader": timer_follows_leader,
-    "No Disruptive Election": no_disruption,
-    "Does as Requested": does_as_requested,
-    "Only Current Answers Confirm Reads": reads_count_current_answers,
-    "Messages Keep Their Limits": messages_within_limits,
+CLAUSES: dict[properties.RaftProperty, Clause] = {
+    properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER: applies_in_order,
+    properties.SNAPSHOTS_MATCH_THEIR_ENTRIES: snapshots_match,
+    properties.ELECTION_TIMER_FOLLOWS_THE_LEADER: timer_follows_leader,
+    properties.NO_DISRUPTIVE_ELECTION: no_disruption,
+    properties.DOES_AS_REQUESTED: does_as_requested,
+    properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS: reads_count_current_answers,
+    properties.MESSAGES_KEEP_THEIR_LIMITS: messages_within_limits,
 }
 
 NOT_OF_THE_CORE = Crash | Announcement
@@ -168,10 +163,10 @@ NOT_OF_THE_CORE = Crash | Announcement
 
 def contract(bounds: Bounds) -> list[Property]:
     """Return the clauses as properties of a cluster's steps."""
-    return [property_of(name, clause, bounds) for name, clause in CLAUSES.items()]
+    return [property_of(entry, clause, bounds) for entry, clause in CLAUSES.items()]
 
 
-def property_of(name: str, clause: Clause, bounds: Bounds) -> Property:
+def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) -> Property:
     def fault(before: Node, input: Any, step: Any) -> str | None:
         if before.crash_after is not None or isinstance(input, NOT_OF_THE_CORE):
             return None
@@ -179,5 +174,6 @@ def property_of(name: str, clause: Clause, bounds: Bounds) -> Property:
             return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
         return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)
 
-    source = clause.__doc__ or ""
-    return always_step(name, lambda *step: fault(*step) is None, source=source, symmetric=True, explain=fault)
+    return always_step(
+        entry.name, lambda *step: fault(*step) is None, source=entry.description, symmetric=True, explain=fault
+    )

@@ -27,6 +27,7 @@ from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Prope
 from raftproof.raft.bounds import Bounds, counted
 from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest
 from raftproof.raft.system import raft_system
+from raftspec import properties
 from raftspec.quorum import majority
 
 if TYPE_CHECKING:
@@ -41,7 +42,7 @@ NEW_WRITE = b"new"
 NO_NEW_WRITE = "No New Write"
 """Property whose counterexample is a behaviour that reaches the goal."""
 
-AVAILABILITY = "Availability"
+AVAILABILITY = properties.AVAILABILITY.name
 
 FAILED = None
 
@@ -201,7 +202,7 @@ def reaches_goal(step: Step | None) -> bool:
 
 
 def availability(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return the claim that any majority can commit a new write, from every state. It searches in each state."""
+    """Return the property that any majority can commit a new write, from every state. It searches in each state."""
     continuations, raft = Continuations(bounds, variant, lambda: None), bounds.raft()
     is_stuck = cache(lambda situation: has_majority(situation, raft) and continuations.search(situation) is None)
 
@@ -217,7 +218,7 @@ def availability(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
         names = " and ".join(f"s{node.server.id}" for node in stuck if node is not FAILED)
         return f"if all messages are lost now, {names} alone cannot commit a write in {MORE_TERMS} more terms"
 
-    source = "Any majority of the voters can commit a new write, even if all messages in flight are lost."
+    source = properties.AVAILABILITY.description
     return always(
         AVAILABILITY,
         lambda *state: explain(*state) is None,

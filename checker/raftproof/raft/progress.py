@@ -19,8 +19,9 @@ from raftproof.model import Deliver, Property, always
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node, RaftProcess, at_rest, changed, members_in, whole
+from raftspec import properties
 
-PROGRESS = "Progress"
+PROGRESS = properties.PROGRESS.name
 
 MAX_DELIVERIES = 5_000
 """Messages after one timeout or request. More count as an endless exchange."""
@@ -49,7 +50,7 @@ class Quiet(NamedTuple):
 
 
 def progress(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return the claim that the cluster makes progress from every state, once the network is calm."""
+    """Return the property that the cluster makes progress from every state, once the network is calm."""
     cluster = CalmCluster(bounds, variant)
 
     def explain(nodes: Nodes, _: None) -> str | None:
@@ -63,7 +64,7 @@ def progress(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
         PROGRESS,
         lambda *state: explain(*state) is None,
         "cluster",
-        source="On a calm network, every member catches up, every request is answered, and a transfer ends.",
+        source=properties.PROGRESS.description,
         view=at_rest,
         ghost_view=lambda _: None,
         explain=explain,

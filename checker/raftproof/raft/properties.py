@@ -18,29 +18,30 @@ from raftproof.raft.process import Announcement, Crash, ModelInput, Node, is_del
 from raftproof.raft.progress import progress
 from raftproof.raft.refinement import refines
 from raftproof.raft.system import Committed, History, Read
+from raftspec import properties
 from raftspec.quorum import majority
 
 Nothing = tuple[None, ...]
 P = TypeVar("P", bound=Predicate)
 
 
-CLAIMS: list[Property] = []
+STATE_INVARIANTS: list[Property] = []
+"""Filled by `@invariant`, in the order of this file."""
 
 DEFAULT = Bounds()
 
 
-def claim(name: str, over: Scope, view: View | None = None, ghost_view: View | None = None) -> Callable[[P], P]:
-    """Add the predicate to CLAIMS, with the first line of its docstring as its source."""
+def invariant(
+    entry: properties.RaftProperty, over: Scope, view: View | None = None, ghost_view: View | None = None
+) -> Callable[[P], P]:
+    """Register a predicate as the check of a property of the catalogue. It must hold in every state."""
 
     def add(predicate: P) -> P:
-        CLAIMS.append(always(name, predicate, over, source=summary(predicate), view=view, ghost_view=ghost_view))
+        checked = always(entry.name, predicate, over, source=entry.description, view=view, ghost_view=ghost_view)
+        STATE_INVARIANTS.append(checked)
         return predicate
 
     return add
-
-
-def summary(function: Callable[..., bool]) -> str:
-    return (function.__doc__ or "").splitlines()[0]
 
 
 def is_leader(node: Node) -> bool:
@@ -77,24 +78,21 @@ def entries_committed(history: History) -> core.Entries:
 # Safety: the five properties of the paper's Figure 3
 
 
-@claim("Election Safety", "cluster", nothing, attrgetter("elected"))
+@invariant(properties.ELECTION_SAFETY, "cluster", nothing, attrgetter("elected"))
 def election_safety(_: Nothing, elected: tuple[tuple[int, int], ...]) -> bool:
-    """At most one leader can be elected in a given term."""
     terms = [term for term, _ in elected]
     return len(set(terms)) == len(terms)
 
 
-@claim("Log Matching", "pair", log_of)
+@invariant(properties.LOG_MATCHING, "pair", log_of)
 def log_matching(a: core.Entries, b: core.Entries) -> bool:
-    """Logs that have an entry with the same index and term are the same up to that index."""
     pairs = list(zip(a, b, strict=False))
     same_term = [index for index, (x, y) in enumerate(pairs, 1) if x.term == y.term]
     return all(x == y for x, y in pairs[: max(same_term, default=0)])
 
 
-@claim("Leader Completeness", "cluster", leadership, attrgetter("committed"))
+@invariant(properties.LEADER_COMPLETENESS, "cluster", leadership, attrgetter("committed"))
 def leader_completeness(leaders: tuple[tuple[int, core.Entries] | None, ...], committed: tuple[Committed, ...]) -> bool:
-    """An entry committed in a term is in the logs of the leaders of that and all higher terms."""
     return all(
         log[index : index + 1] == (known.entry,)
         for term, log in filter(None, leaders)
@@ -103,27 +101,24 @@ def leader_completeness(leaders: tuple[tuple[int, core.Entries] | None, ...], co
     )
 
 
-@claim("State Machine Safety", "cluster", applied, entries_committed)
+@invariant(properties.STATE_MACHINE_SAFETY, "cluster", applied, entries_committed)
 def state_machine_safety(applied: tuple[core.Entries, ...], committed: core.Entries) -> bool:
-    """If any server has ever applied an entry at an index, none applies another entry there."""
     return all(log == committed[: len(log)] for log in applied)
 
 
 # Guarantees for users
 
 
-@claim("Applied Entries Are a Common Prefix", "pair", applied)
+@invariant(properties.APPLIED_ENTRIES_ARE_A_COMMON_PREFIX, "pair", applied)
 def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> bool:
-    """Of any two servers, the applied entries of one are a prefix of the other's."""
     shorter = min(len(a), len(b))
     return a[:shorter] == b[:shorter]
 
 
 def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
-    """Return the claim that an applied entry is never lost, for a cluster within these bounds."""
+    """Return the property that an applied entry is never lost, for a cluster within these bounds."""
 
     def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
-        """An entry that was ever applied is on the disks of a majority, so that no minority can lose it."""
         voters = members_in(committed, bounds).voters
         needed = majority(len(voters))
         if bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
@@ -133,21 +128,24 @@ def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
             for index, entry in enumerate(committed)
         )
 
-    name = "Acknowledged Writes Are Never Lost"
+    checked = properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST
     return always(
-        name, are_kept, "cluster", source=summary(are_kept), view=entries_on_disk, ghost_view=entries_committed
+        checked.name,
+        are_kept,
+        "cluster",
+        source=checked.description,
+        view=entries_on_disk,
+        ghost_view=entries_committed,
     )
 
 
-@claim("Linearizable Reads", "cluster", nothing, attrgetter("reads"))
+@invariant(properties.LINEARIZABLE_READS, "cluster", nothing, attrgetter("reads"))
 def linearizable_reads(_: Nothing, reads: tuple[Read, ...]) -> bool:
-    """A linearizable read sees every write that was acknowledged before it began."""
     return all(read.answered_from is None or read.answered_from >= read.committed_before for read in reads)
 
 
-@claim("Disk Holds Durable State", "process")
+@invariant(properties.DISK_HOLDS_DURABLE_STATE, "process")
 def disk_holds_durable_state(node: Node) -> bool:
-    """Term, vote and log are on disk as soon as a step is done."""
     return node.disk == core.durable(node.server)
 
 
@@ -369,12 +367,12 @@ def core_invariant(
         crashes = isinstance(input, Crash | Announcement) or before.crash_after is not None
         return (crashes and not also_across_crashes) or holds(before.server, CoreStep(server, step.outputs))
 
-    return always_step(name, predicate, source=summary(holds), symmetric=True)
+    return always_step(name, predicate, source=properties.CATALOGUE[name].description, symmetric=True)
 
 
 ACROSS_CRASHES = (terms_never_go_back, one_vote_a_term)
 
-CLAIMS += [core_invariant(name, holds, holds in ACROSS_CRASHES) for name, holds in INVARIANTS.items()]
+CORE_INVARIANTS = [core_invariant(name, holds, holds in ACROSS_CRASHES) for name, holds in INVARIANTS.items()]
 
 
 def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
@@ -383,7 +381,8 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
     If a step breaks several properties, the first one is reported.
     """
     return (
-        *CLAIMS,
+        *STATE_INVARIANTS,
+        *CORE_INVARIANTS,
         acknowledged_writes_are_never_lost(bounds),
         refines(bounds.servers, bounds.spares),
         *contract(bounds),
@@ -391,11 +390,11 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return the claims that need a run or a search from every state. They suit only small bounds."""
+    """Return the properties that need a run or a search from every state. They suit only small bounds."""
     return progress(bounds, variant), availability(bounds, variant)
 
 
-def claim_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return a safety property, or one that is checked only on request. Raises UsageError."""
     known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
     if name not in known:
@@ -412,6 +411,6 @@ def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
 
     Linearizable Reads is left out without reads, because nothing could violate it.
     """
-    claims = (p for p in safety(bounds) if bounds.reads or p.judge is not linearizable_reads)
+    checked = [each for each in safety(bounds) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name]
     witnesses = (*WITNESSES, *witnesses_of_changes(bounds.servers))
-    return tuple(claims) + tuple(witness.property for witness in witnesses if witness.possible(bounds))
+    return (*checked, *(witness.property for witness in witnesses if witness.possible(bounds)))

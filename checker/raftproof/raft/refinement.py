@@ -38,8 +38,9 @@ from raftproof.refinement.inference import check_sent, content_of, infer_actions
 from raftproof.refinement.log import Log, LogEntry
 from raftproof.refinement.server import Server
 from raftproof.refinement.steps import TraceConfiguration, TraceState, TraceStep
+from raftspec import properties
 
-NAME = "Refines the Specification"
+NAME = properties.REFINES_THE_SPECIFICATION.name
 
 REMEMBERED = 100_000
 """Maximum number of cached judgements."""
@@ -164,7 +165,7 @@ class Refinement:
         def renamed(server: core.ServerState) -> core.ServerState:
             if server.match_index and len(server.match_index) > len(names):
                 raise ModelError(
-                    f"{NAME!r} was claimed of {len(names)} servers; a leader has {len(server.match_index)}"
+                    f"{NAME!r} is checked for {len(names)} servers; a leader has {len(server.match_index)}"
                 )
             return permute_server(visible(server, len(names)), names)
 
@@ -309,7 +310,7 @@ def refinement(servers: int, spares: int = 0) -> Refinement:
 
 
 def refines(servers: int, spares: int = 0) -> Property:
-    """Return the claim that every step of a cluster is a sequence of specified actions."""
+    """Return the property that every step of a cluster is a sequence of specified actions."""
     judge = refinement(servers, spares)
-    source = "every step is a sequence of actions of the specification, raftspec.raft"
+    source = properties.REFINES_THE_SPECIFICATION.description
     return always_step(NAME, judge.holds, source=source, symmetric=True, explain=judge.explanation)

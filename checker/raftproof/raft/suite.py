@@ -34,7 +34,7 @@ class Exploration(NamedTuple):
     also: tuple[str, ...] = ()
 
     @property
-    def claims(self) -> tuple[str, ...]:
+    def properties(self) -> tuple[str, ...]:
         """The names of the properties that must always hold."""
         return (*(each.name for each in raft_properties(self.bounds) if each.kind is Kind.ALWAYS), *self.also)
 
@@ -208,7 +208,8 @@ def run_suite(
     """Yield each exploration as it ends, with its result; None if its worker died.
 
     After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
-    `only` has the names of the claims to check, by default all. The limits of time and memory are for the whole suite.
+    `only` has the names of the properties to check, by default all. The limits of time and memory are for the whole
+    suite.
     """
     limits = limits or Limits()
     width = min(tasks.width, len(suite))
@@ -222,7 +223,7 @@ def run_suite(
 
     def task_at(position: int) -> SuiteTask:
         part = suite[position]
-        names = [name for name in part.claims if name in only or not only]
+        names = [name for name in part.properties if name in only or not only]
         names += [*part.witnesses, DIFFERS] if must_differ else part.witnesses
         problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
         return SuiteTask(position, problem, budget.remaining_limits())

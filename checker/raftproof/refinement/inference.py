@@ -17,6 +17,7 @@ from raftproof.refinement.actions import ActionSequence, Append, Refused
 from raftproof.refinement.log import Log, LogEntry
 from raftproof.refinement.server import Server
 from raftproof.refinement.steps import TraceState, TraceStep
+from raftspec import properties
 
 PRE_VOTES = (msg.PreVote, msg.PreVoteResponse)
 ABOUT_VOTES = (msg.RequestVote, msg.RequestVoteResponse, *PRE_VOTES)
@@ -125,7 +126,7 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
         sequence.become_leader()
     if not log.first_difference(sequence.now.log) > sequence.now.log.last:
         reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
-        sequence.differ(Refused("Leader Append-Only", reason, "log"))
+        sequence.differ(Refused(properties.LEADER_APPEND_ONLY.name, reason, "log"))
         return
     for index in range(sequence.now.log.last + 1, log.last + 1):
         entry = log.entry(index)

@@ -17,7 +17,7 @@ from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutants import mutant_named
 from raftproof.raft.process import ModelInput
-from raftproof.raft.properties import claim_named
+from raftproof.raft.properties import property_named
 from raftproof.raft.rules import split_name, variant_name, variant_named
 from raftproof.raft.system import raft_system
 from raftproof.report import SCHEMA
@@ -116,7 +116,7 @@ def events_of(read: Recorded) -> list[Event]:
 def replay(read: Recorded, rules: str | None = None) -> Replayed:
     """Replay a recorded counterexample on the implementation or on own rules, with its mutant if it names one."""
     bounds, variant = Bounds.from_dict(read.bounds), variant_named(variant_of(read, rules))
-    claims = [] if read.property == RAISED else [claim_named(read.property, bounds, variant)]
+    claims = [] if read.property == RAISED else [property_named(read.property, bounds, variant)]
     semantics = Semantics(raft_system(bounds, variant))
     events = events_of(read)
     executed = execute(semantics, events)

@@ -29,6 +29,7 @@ from raftimpl.core.types import (
     TransferLeadership,
     durable,
 )
+from raftspec import properties
 
 MAX_SERVER_ID = 9_999
 """A new server gets the next id, so this limits how often servers can be replaced."""
@@ -183,15 +184,15 @@ def leads(state: ServerState) -> bool:
 
 
 INVARIANTS: dict[str, Callable[[ServerState, Step], bool]] = {
-    "Terms Never Go Back": terms_never_go_back,
-    "Commit Index Never Goes Back": commit_index_never_goes_back,
-    "Match Index Never Goes Back": match_index_never_goes_back,
-    "Next Index Follows Match Index": next_index_follows_match_index,
-    "One Vote a Term": one_vote_a_term,
-    "Leader Append-Only": leader_append_only,
-    "Committed Entries Stay": committed_entries_stay,
-    "Snapshots Only Advance": snapshots_only_advance,
-    "Persist First": persist_first,
+    properties.TERMS_NEVER_GO_BACK.name: terms_never_go_back,
+    properties.COMMIT_INDEX_NEVER_GOES_BACK.name: commit_index_never_goes_back,
+    properties.MATCH_INDEX_NEVER_GOES_BACK.name: match_index_never_goes_back,
+    properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX.name: next_index_follows_match_index,
+    properties.ONE_VOTE_A_TERM.name: one_vote_a_term,
+    properties.LEADER_APPEND_ONLY.name: leader_append_only,
+    properties.COMMITTED_ENTRIES_STAY.name: committed_entries_stay,
+    properties.SNAPSHOTS_ONLY_ADVANCE.name: snapshots_only_advance,
+    properties.PERSIST_FIRST.name: persist_first,
 }
 
 

@@ -8,7 +8,7 @@ from raftimpl.core.raft import Raft
 from raftproof import check
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.mutants.contract import without
-from raftproof.raft.properties import claim_named
+from raftproof.raft.properties import property_named
 
 
 class AppliesTwice(Raft):
@@ -128,7 +128,7 @@ TIMER = "Election Timer Follows the Leader"
     ids=lambda value: getattr(value, "__name__", ""),
 )
 def test_a_breach_violates_its_property_and_raft_does_not(variant: type[Raft], name: str, bounds: Bounds) -> None:
-    found = check(raft_system(bounds, variant), [claim_named(name, bounds, variant)]).counterexample
+    found = check(raft_system(bounds, variant), [property_named(name, bounds, variant)]).counterexample
     assert found is not None
     assert found.violated == name
-    assert check(raft_system(bounds), [claim_named(name, bounds)]).verdict == "holds"
+    assert check(raft_system(bounds), [property_named(name, bounds)]).verdict == "holds"

@@ -12,7 +12,7 @@ from raftproof import Property, check
 from raftproof.cli.main import main
 from raftproof.cli.mutants import explore_mutant, is_as_expected
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
-from raftproof.raft.properties import claim_named
+from raftproof.raft.properties import property_named
 from raftproof.report.counterexample_file import load, recorded, replay
 
 HARMFUL = [mutant for mutant in MUTANTS.values() if mutant.violates]
@@ -151,7 +151,7 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
 @pytest.mark.thorough(but=["count-old-votes"])
 @pytest.mark.parametrize("mutant", [mutant for mutant in HARMFUL if mutant.name not in LONG], ids=name_of)
 def test_exact_mode_finds_the_shortest(mutant: Mutant) -> None:
-    claims = [claim_named(mutant.violates, mutant.bounds, mutant.variant)]
+    claims = [property_named(mutant.violates, mutant.bounds, mutant.variant)]
     found = check(raft_system(mutant.bounds, mutant.variant), claims, mode="exact").counterexample
     assert found is not None
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])
@@ -167,7 +167,7 @@ def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
 @pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
 def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
     """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""
-    claims = [claim_named(mutant.violates, mutant.bounds)]
+    claims = [property_named(mutant.violates, mutant.bounds)]
     result = check(raft_system(mutant.bounds), claims, max_states=3_000)
     assert result.verdict in {"holds", "inconclusive"}
 

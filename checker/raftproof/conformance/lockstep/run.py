@@ -19,6 +19,7 @@ from raftproof.conformance.trace.validator import MalformedStepError, TraceValid
 from raftproof.judgement import Rejection
 from raftproof.model import Network
 from raftproof.refinement.steps import TraceHeader, TraceState, TraceStep
+from raftspec import properties
 
 FIGURES = (
     "elections begun",
@@ -156,7 +157,9 @@ class LockstepRun:
             failure = str(error)
         if failure is not None:
             where, before = f"step {self.validator.checked + 1:,}", self.states[event.server].described()
-            self.rejection = Rejection(where, self.descriptions[event.number], "No Panic", failure, before)
+            self.rejection = Rejection(
+                where, self.descriptions[event.number], properties.NO_PANIC.name, failure, before
+            )
         elif response.unsupported is not None:
             self.unsupported[event.do] = response.unsupported
             self.events.pop()

@@ -14,6 +14,7 @@ from typing import NamedTuple
 
 from raftproof.errors import UsageError
 from raftproof.refinement.actions import ACTIONS, CHANGED_BY, RULE_OF, Refused
+from raftspec import properties
 
 
 class Condition(NamedTuple):
@@ -68,7 +69,7 @@ NEEDED = {
         "lead-without-a-quorum": "a quorum of its configuration agrees",
     },
     "ClientRequest": {"append-of-any-term": "the entry is of its term"},
-    "Leader Append-Only": {"leader-changes-its-log": "log"},
+    properties.LEADER_APPEND_ONLY.name: {"leader-changes-its-log": "log"},
     "AppendEntries": {
         "append-entries-from-anyone": "it leads",
         "send-more-than-the-log": "the entries are a part of its log",

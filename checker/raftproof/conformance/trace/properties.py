@@ -11,6 +11,7 @@ from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Refused
 from raftproof.refinement.log import Log
 from raftproof.refinement.server import Server
+from raftspec import properties
 
 NO_ENTRIES = (0, 0, Log())
 
@@ -57,13 +58,15 @@ class SafetyProperties:
     def _check_state(self, n: str, before: Server, after: Server, starts: bool) -> None:
         term, commit = after.current_term, after.commit_index
         if term < before.current_term:
-            raise Refused("Terms Never Go Back", f"the term was {before.current_term}, but is {term}")
+            raise Refused(properties.TERMS_NEVER_GO_BACK.name, f"the term was {before.current_term}, but is {term}")
         if n in self._votes and self._votes[n][0] == term:
             self._check_vote(n, term, after.voted_for)
         if after.log is not before.log:
             self._check_log(n, before, after, starts)
         if commit < before.commit_index and not starts:
-            raise Refused("Commit Index Never Goes Back", f"it was {before.commit_index}, but is {commit}")
+            raise Refused(
+                properties.COMMIT_INDEX_NEVER_GOES_BACK.name, f"it was {before.commit_index}, but is {commit}"
+            )
         if after.leader:
             self._check_leader(n, term)
             is_elected = self.log_of_leader(term) is None
@@ -87,16 +90,16 @@ class SafetyProperties:
         """Check that a server votes once in a term, and never forgets its vote."""
         latest, known = self._votes.get(n, (term, candidate))
         if term < latest:
-            raise Refused("Terms Never Go Back", f"it has voted in term {latest}, and now in term {term}")
+            raise Refused(properties.TERMS_NEVER_GO_BACK.name, f"it has voted in term {latest}, and now in term {term}")
         if candidate is None or (term == latest and known != candidate):
             reason = f"it has voted for {known} in term {term}, but now its vote is {candidate or 'none'}"
-            raise Refused("One Vote a Term", reason)
+            raise Refused(properties.ONE_VOTE_A_TERM.name, reason)
         self._votes[n] = (term, candidate)
 
     def _check_leader(self, n: str, term: int) -> None:
         other = self._leaders.setdefault(term, n)
         if other != n:
-            raise Refused("Election Safety", f"{other} and {n} both lead term {term}")
+            raise Refused(properties.ELECTION_SAFETY.name, f"{other} and {n} both lead term {term}")
 
     # Logs
 
@@ -106,27 +109,32 @@ class SafetyProperties:
         kept = log.common_with(known)
         held = self._held.get(n, 0)
         if kept < held:
-            raise Refused("Applied Entries Stay", f"the log was {known} and committed up to {held}")
+            raise Refused(properties.APPLIED_ENTRIES_STAY.name, f"the log was {known} and committed up to {held}")
         if kept < known.last and before.leader and after.leader and before.current_term == after.current_term:
-            raise Refused("Leader Append-Only", f"the leader's log was {known}, and is {log}")
+            raise Refused(properties.LEADER_APPEND_ONLY.name, f"the leader's log was {known}, and is {log}")
         term, index, acknowledged = self._acknowledged.get(n, NO_ENTRIES)
         kept = log.common_with(acknowledged)
         if kept < acknowledged.last:
             if starts or (term == after.current_term and kept < index):
-                raise Refused("Acknowledged Entries Stay", f"it has acknowledged {acknowledged}, but its log is {log}")
+                raise Refused(
+                    properties.ACKNOWLEDGED_ENTRIES_STAY.name,
+                    f"it has acknowledged {acknowledged}, but its log is {log}",
+                )
             self._acknowledged[n] = (term, index, acknowledged.cut(kept))  # a later leader has replaced the others
         for other, theirs in self._logs.items():
             index = log.match_after_difference(theirs)
             if index and other != n:
                 reason = f"entry {index} is the same as that of {other}, but those before it are not"
-                raise Refused("Log Matching", reason)
+                raise Refused(properties.LOG_MATCHING.name, reason)
         self._logs[n] = log
 
     def _check_acknowledgement(self, n: str, term: int, index: int, log: Log) -> None:
         """Check that a server has the entries that it acknowledges: those of the leader of this term."""
         theirs = self.log_of_leader(term) or log
         if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
-            raise Refused("Acknowledged Entries Stay", f"it acknowledges entry {index}, but its log is {log}")
+            raise Refused(
+                properties.ACKNOWLEDGED_ENTRIES_STAY.name, f"it acknowledges entry {index}, but its log is {log}"
+            )
         latest, known, acknowledged = self._acknowledged.get(n, NO_ENTRIES)
         known = max(index, known) if latest == term else index
         self._acknowledged[n] = (term, known, log.cut(max(index, acknowledged.last)))
@@ -136,12 +144,14 @@ class SafetyProperties:
     def _check_committed(self, n: str, after: Server, start: int) -> None:
         known, log, commit = self._committed, after.log, after.commit_index
         if commit > log.last:
-            raise Refused("State Machine Safety", f"entry {commit} is committed, but the log ends at {log.last}")
+            raise Refused(
+                properties.STATE_MACHINE_SAFETY.name, f"entry {commit} is committed, but the log ends at {log.last}"
+            )
         common = min(commit, known.last)
         different = log.first_difference(known, start, common)
         if different <= common:
             raise Refused(
-                "State Machine Safety",
+                properties.STATE_MACHINE_SAFETY.name,
                 f"the entry at {different} has term {log.term_at(different)}, but one of term "
                 f"{known.term_at(different)} was committed there",
             )
@@ -161,7 +171,7 @@ class SafetyProperties:
                 reason = (
                     f"{server} has committed {commit} entries in term {term}, but {leader} leads term {led} with {log}"
                 )
-                raise Refused("Leader Completeness", reason)
+                raise Refused(properties.LEADER_COMPLETENESS.name, reason)
 
     # The content of entries
 
@@ -182,7 +192,7 @@ class SafetyProperties:
             known = self._data.setdefault(place, entry.data)
             if known != entry.data:
                 reason = f"entry {index} of term {entry.term} is {entry.data!r}, but was {known!r}"
-                raise Refused("Log Matching", reason)
+                raise Refused(properties.LOG_MATCHING.name, reason)
             if len(self._data) > MAX_REMEMBERED:
                 (forgotten, _), _ = self._data.popitem(last=False)
                 self._highest_forgotten = max(self._highest_forgotten, forgotten)
@@ -197,7 +207,7 @@ class SafetyProperties:
         if known is not None or any(log.term_at(index) == entry.term for log in logs):
             members = entry.configuration or "none"
             reason = f"entry {index} of term {entry.term} has the members {members}, but had {known or 'none'}"
-            raise Refused("Log Matching", reason)
+            raise Refused(properties.LOG_MATCHING.name, reason)
         assert entry.configuration is not None
         self._changes[place] = entry.configuration
 
@@ -214,4 +224,4 @@ def check_installed(
     committed = after.configuration_at(after.log.last_change(snapshot.index))
     if committed is not None and not members.has_voters_of(committed):
         reason = f"it installs the members {members} at {snapshot.index}, but {committed} were committed there"
-        raise Refused("State Machine Safety", reason)
+        raise Refused(properties.STATE_MACHINE_SAFETY.name, reason)

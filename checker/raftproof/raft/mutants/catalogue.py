@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from raftimpl.core.raft import Raft
 from raftproof.errors import UsageError
 from raftproof.raft.bounds import Bounds
+from raftspec.properties import RaftProperty
 
 
 @dataclass(frozen=True)
@@ -50,13 +51,13 @@ def mutant_named(name: str) -> Mutant:
 
 
 def mutant(
-    violates: str | None, bounds: Bounds, source: str, refused: str | None = None, invisible: str = ""
+    violates: RaftProperty | None, bounds: Bounds, source: str, refused: str | None = None, invisible: str = ""
 ) -> Callable[[type[Raft]], type[Raft]]:
     """Add the changed rule to MUTANTS; HalfRoundedUp becomes "half-rounded-up"."""
 
     def add(variant: type[Raft]) -> type[Raft]:
         name = re.sub("(?<!^)(?=[A-Z])", "-", variant.__name__).lower()
-        MUTANTS[name] = Mutant(name, variant, violates, bounds, source, refused, invisible)
+        MUTANTS[name] = Mutant(name, variant, violates.name if violates else None, bounds, source, refused, invisible)
         return variant
 
     return add

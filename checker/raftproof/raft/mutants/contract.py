@@ -6,13 +6,16 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import OUTPUTS, READS, mutant
+from raftspec import properties
 
 
 def without(step: core.Step, kind: type) -> core.Step:
     return core.Step(step.state, tuple(output for output in step.outputs if not isinstance(output, kind)))
 
 
-@mutant("State Machine Safety", Bounds(terms=1, entries=0), "the paper's Figure 2, All servers", invisible=OUTPUTS)
+@mutant(
+    properties.STATE_MACHINE_SAFETY, Bounds(terms=1, entries=0), "the paper's Figure 2, All servers", invisible=OUTPUTS
+)
 class FollowersApplyGarbage(Raft):
     """A follower gives its state machine another command than the committed one."""
 
@@ -25,7 +28,10 @@ class FollowersApplyGarbage(Raft):
 
 
 @mutant(
-    "Applies Committed Entries in Order", Bounds(terms=1, entries=1, compactions=1), "atomix #417", invisible=OUTPUTS
+    properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER,
+    Bounds(terms=1, entries=1, compactions=1),
+    "atomix #417",
+    invisible=OUTPUTS,
 )
 class SnapshotNotRestored(Raft):
     """An installed snapshot never reaches the state machine."""
@@ -35,7 +41,7 @@ class SnapshotNotRestored(Raft):
 
 
 @mutant(
-    "Election Timer Follows the Leader",
+    properties.ELECTION_TIMER_FOLLOWS_THE_LEADER,
     Bounds(terms=1, entries=0),
     "the paper's Figure 2, Followers",
     invisible=OUTPUTS,
@@ -47,7 +53,7 @@ class NeverResetTimer(Raft):
         return without(super().step(state, input), core.ResetElectionTimer)
 
 
-@mutant("Election Timer Follows the Leader", Bounds(terms=2, entries=0), "redpanda #30817", invisible=OUTPUTS)
+@mutant(properties.ELECTION_TIMER_FOLLOWS_THE_LEADER, Bounds(terms=2, entries=0), "redpanda #30817", invisible=OUTPUTS)
 class RejectionKeepsTimer(Raft):
     """A follower that rejects its leader's entries does not restart its timer."""
 
@@ -57,7 +63,7 @@ class RejectionKeepsTimer(Raft):
         return step if matches else without(step, core.ResetElectionTimer)
 
 
-@mutant("No Disruptive Election", Bounds(terms=2, entries=0), "openraft #1839", "Timeout")
+@mutant(properties.NO_DISRUPTIVE_ELECTION, Bounds(terms=2, entries=0), "openraft #1839", "Timeout")
 class CampaigningLeaderSendsHeartbeats(Raft):
     """A leader starts an election, and goes on with the heartbeats of its old term."""
 
@@ -68,7 +74,7 @@ class CampaigningLeaderSendsHeartbeats(Raft):
         return core.Step(after, (*outputs, *self.broadcast(state)))
 
 
-@mutant("Does as Requested", Bounds(terms=1, entries=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
+@mutant(properties.DOES_AS_REQUESTED, Bounds(terms=1, entries=0, quorum_timeouts=1), "thesis 6.2", invisible=OUTPUTS)
 class IsolatedLeaderStays(Raft):
     """A leader that hears from no quorum does not step down."""
 
@@ -77,7 +83,7 @@ class IsolatedLeaderStays(Raft):
 
 
 @mutant(
-    "Only Current Answers Confirm Reads",
+    properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
     Bounds(servers=2, terms=2, entries=0, reads=2, quorum_timeouts=1),
     "thesis 6.4",
     invisible=READS,
@@ -94,7 +100,7 @@ class OldTermConfirmsRead(Raft):
         return super().handle_append_entries_response(state, follower, response)
 
 
-@mutant("Messages Keep Their Limits", Bounds(terms=1, entries=1, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
+@mutant(properties.MESSAGES_KEEP_THEIR_LIMITS, Bounds(terms=1, entries=1, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
 class UnlimitedBatch(Raft):
     """A leader sends all missing entries in one message, however many there are."""
 

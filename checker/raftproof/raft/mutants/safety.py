@@ -7,12 +7,15 @@ from raftimpl.core.raft import Raft, persist_change
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import NEXT_INDEX, READS, mutant
 from raftproof.raft.process import saved, whole
+from raftspec import properties
 from raftspec.quorum import greatest_index_held_by
 
 # Elections
 
 
-@mutant("Leader Completeness", Bounds(terms=2, entries=0), "jgroups-raft #14, akka-raft #30", "HandleRequestVote")
+@mutant(
+    properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=0), "jgroups-raft #14, akka-raft #30", "HandleRequestVote"
+)
 class VoteForWhoeverAsksFirst(Raft):
     """A server votes for the first candidate that asks, without comparing the logs."""
 
@@ -20,7 +23,12 @@ class VoteForWhoeverAsksFirst(Raft):
         return True
 
 
-@mutant("Leader Completeness", Bounds(terms=3, entries=1, candidates={2: 1, 3: 0}), "noraft #22", "HandleRequestVote")
+@mutant(
+    properties.LEADER_COMPLETENESS,
+    Bounds(terms=3, entries=1, candidates={2: 1, 3: 0}),
+    "noraft #22",
+    "HandleRequestVote",
+)
 class CompareIndexOnly(Raft):
     """The longer log counts as more up to date. The last terms are not compared."""
 
@@ -28,7 +36,9 @@ class CompareIndexOnly(Raft):
         return request.last_log_index >= log.last_index
 
 
-@mutant("Leader Completeness", Bounds(terms=2, entries=1), "the other half of section 5.4.1", "HandleRequestVote")
+@mutant(
+    properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1), "the other half of section 5.4.1", "HandleRequestVote"
+)
 class CompareTermOnly(Raft):
     """The log with the later last term counts as more up to date. With equal terms, the lengths are not compared."""
 
@@ -36,7 +46,7 @@ class CompareTermOnly(Raft):
         return request.last_log_term >= log.last_term
 
 
-@mutant("Election Safety", Bounds(terms=2, entries=0, crashes=1), "CCF #8094", "HandleRequestVote")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=2, entries=0, crashes=1), "CCF #8094", "HandleRequestVote")
 class StepDownClearsVote(Raft):
     """A server that recognizes the leader of its term forgets its vote."""
 
@@ -44,7 +54,7 @@ class StepDownClearsVote(Raft):
         return replace(super().recognize_leader(state, leader), voted_for=None)
 
 
-@mutant("Election Safety", Bounds(terms=2, entries=0), "Xraft #33", "BecomeLeader")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=2, entries=0), "Xraft #33", "BecomeLeader")
 class CountOldVotes(Raft):
     """A candidate also counts votes of earlier terms."""
 
@@ -52,7 +62,7 @@ class CountOldVotes(Raft):
         return super().counts_vote(state, replace(response, term=state.current_term))
 
 
-@mutant("Election Safety", Bounds(terms=1, entries=0), "folklore", "BecomeLeader")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, entries=0), "folklore", "BecomeLeader")
 class HalfRoundedDown(Raft):
     """A quorum is n/2, rounded down."""
 
@@ -60,7 +70,7 @@ class HalfRoundedDown(Raft):
         return max(1, voters // 2)
 
 
-@mutant("Election Safety", Bounds(servers=2, terms=1, entries=0), "folklore", "BecomeLeader")
+@mutant(properties.ELECTION_SAFETY, Bounds(servers=2, terms=1, entries=0), "folklore", "BecomeLeader")
 class HalfRoundedUp(Raft):
     """A quorum is n/2, rounded up: right for odd clusters, wrong for even ones."""
 
@@ -68,7 +78,7 @@ class HalfRoundedUp(Raft):
         return (voters + 1) // 2
 
 
-@mutant("Election Safety", Bounds(terms=1, entries=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, entries=0, pre_vote=True), "thesis 4.2.3", "HandleRequestVote")
 class StickyServerGrantsVotes(Raft):
     """A server that hears a leader answers candidates, and says yes instead of no."""
 
@@ -81,7 +91,7 @@ class StickyServerGrantsVotes(Raft):
 # Durability
 
 
-@mutant("Election Safety", Bounds(terms=1, entries=0, crashes=1), "seaweedfs/raft #9", "Restart")
+@mutant(properties.ELECTION_SAFETY, Bounds(terms=1, entries=0, crashes=1), "seaweedfs/raft #9", "Restart")
 class NeverPersistVote(Raft):
     """Term and vote are kept in memory only."""
 
@@ -90,7 +100,7 @@ class NeverPersistVote(Raft):
 
 
 @mutant(
-    "Election Safety",
+    properties.ELECTION_SAFETY,
     Bounds(terms=1, entries=0, crashes=1, torn_steps=True),
     "hashicorp/raft #661 (two writes, a crash between them)",
     "Restart",
@@ -112,7 +122,10 @@ class PersistVoteLater(Raft):
 
 
 @mutant(
-    "Election Safety", Bounds(terms=1, entries=0, crashes=1, torn_steps=True), "the paper's Figure 2, State", "Restart"
+    properties.ELECTION_SAFETY,
+    Bounds(terms=1, entries=0, crashes=1, torn_steps=True),
+    "the paper's Figure 2, State",
+    "Restart",
 )
 class SendBeforePersist(Raft):
     """Messages are sent before the state that they confirm is on disk."""
@@ -123,7 +136,7 @@ class SendBeforePersist(Raft):
         return (*others, *writes)
 
 
-@mutant("Leader Completeness", Bounds(terms=2, entries=0, crashes=1), "rethinkdb #5289", "Restart")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=0, crashes=1), "rethinkdb #5289", "Restart")
 class ForgetLog(Raft):
     """The log is kept in memory only."""
 
@@ -137,7 +150,7 @@ class ForgetLog(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(terms=4, entries=0, batch=1, candidates={2: 1, 3: 0, 4: 1}, cut=((0, 1),)),
     "logcabin #44, PySyncObj #169, nats-server #7955",
     "AdvanceCommitIndex",
@@ -149,7 +162,9 @@ class CommitOldTerms(Raft):
         return max(state.commit_index, self.index_held_by_quorum(state))
 
 
-@mutant("Leader Completeness", Bounds(terms=2, entries=1), "hashicorp/raft #113, CCF #5991", "HandleAppendEntries")
+@mutant(
+    properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1), "hashicorp/raft #113, CCF #5991", "HandleAppendEntries"
+)
 class TruncateAlways(Raft):
     """A follower that receives entries first deletes all entries after the previous one, even without a conflict."""
 
@@ -159,7 +174,7 @@ class TruncateAlways(Raft):
         return super().merged_log(log.up_to(max(prev_log_index, log.first_index - 1)), prev_log_index, entries)
 
 
-@mutant("Leader Completeness", Bounds(terms=2, entries=1), "RaftOS #26", "HandleAppendEntries")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1), "RaftOS #26", "HandleAppendEntries")
 class HeartbeatTruncates(Raft):
     """A follower that receives a heartbeat deletes all entries after the heartbeat's prev_log_index."""
 
@@ -169,7 +184,7 @@ class HeartbeatTruncates(Raft):
         return log.up_to(max(prev_log_index, log.first_index - 1))
 
 
-@mutant("Leader Append-Only", Bounds(terms=1, entries=1), "the paper's Figure 3", "ClientRequest")
+@mutant(properties.LEADER_APPEND_ONLY, Bounds(terms=1, entries=1), "the paper's Figure 3", "ClientRequest")
 class OverwriteUncommitted(Raft):
     """A leader deletes its uncommitted entries when it appends a new one."""
 
@@ -177,7 +192,7 @@ class OverwriteUncommitted(Raft):
         return state.log.up_to(state.commit_index).extended((entry,))
 
 
-@mutant("Log Matching", Bounds(terms=3, entries=0), "section 5.3", "HandleAppendEntries")
+@mutant(properties.LOG_MATCHING, Bounds(terms=3, entries=0), "section 5.3", "HandleAppendEntries")
 class NoConsistencyCheck(Raft):
     """A follower appends entries without comparing the term of the previous entry."""
 
@@ -186,7 +201,7 @@ class NoConsistencyCheck(Raft):
 
 
 @mutant(
-    "Next Index Follows Match Index",
+    properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX,
     Bounds(terms=2, entries=0, batch=1),
     "this implementation, found in review: a follower was wedged for the whole term",
     invisible=NEXT_INDEX,
@@ -199,7 +214,7 @@ class CountOldRefusals(Raft):
 
 
 @mutant(
-    "Committed Entries Stay",
+    properties.COMMITTED_ENTRIES_STAY,
     Bounds(terms=1, entries=1, batch=1),
     "copycat #265, rabbitmq/ra #508",
     "HandleAppendEntries",
@@ -211,7 +226,7 @@ class CommitBeyondMatch(Raft):
         return max(commit_index, leader_commit)
 
 
-@mutant("Commit Index Never Goes Back", Bounds(terms=1, entries=0), "PySyncObj #166", "HandleAppendEntries")
+@mutant(properties.COMMIT_INDEX_NEVER_GOES_BACK, Bounds(terms=1, entries=0), "PySyncObj #166", "HandleAppendEntries")
 class CommitGoesBack(Raft):
     """Old messages decrease a follower's commit index."""
 
@@ -220,7 +235,10 @@ class CommitGoesBack(Raft):
 
 
 @mutant(
-    "Match Index Never Goes Back", Bounds(terms=1, entries=1), "PySyncObj #167, RaftOS #25", "HandleAcknowledgement"
+    properties.MATCH_INDEX_NEVER_GOES_BACK,
+    Bounds(terms=1, entries=1),
+    "PySyncObj #167, RaftOS #25",
+    "HandleAcknowledgement",
 )
 class MatchGoesBack(Raft):
     """Old responses decrease a leader's match_index."""
@@ -229,7 +247,7 @@ class MatchGoesBack(Raft):
         return acknowledged
 
 
-@mutant("Next Index Follows Match Index", Bounds(terms=2, entries=0), "little-raft #18", invisible=NEXT_INDEX)
+@mutant(properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX, Bounds(terms=2, entries=0), "little-raft #18", invisible=NEXT_INDEX)
 class EveryRejectionBacksUp(Raft):
     """Each rejection lowers next_index, also a repeated one."""
 
@@ -243,7 +261,7 @@ class EveryRejectionBacksUp(Raft):
 # Snapshots
 
 
-@mutant("Leader Completeness", Bounds(terms=2, entries=1, compactions=1), "NuRaft #668", "HandleRequestVote")
+@mutant(properties.LEADER_COMPLETENESS, Bounds(terms=2, entries=1, compactions=1), "NuRaft #668", "HandleRequestVote")
 class LastTermOfNoEntry(Raft):
     """A voter without entries after its snapshot uses 0 as its last term."""
 
@@ -253,7 +271,10 @@ class LastTermOfNoEntry(Raft):
 
 
 @mutant(
-    "Log Matching", Bounds(servers=2, terms=1, entries=1, compactions=1), "willemt/raft #118", "HandleAppendEntries"
+    properties.LOG_MATCHING,
+    Bounds(servers=2, terms=1, entries=1, compactions=1),
+    "willemt/raft #118",
+    "HandleAppendEntries",
 )
 class AppendBehindSnapshot(Raft):
     """A follower appends entries after its snapshot although the snapshot already contains them."""
@@ -262,7 +283,7 @@ class AppendBehindSnapshot(Raft):
         return super().merged_log(log, max(prev_log_index, log.snapshot.last_included_index), entries)
 
 
-@mutant("Log Matching", Bounds(terms=1, entries=1, compactions=1), "willemt/raft #118", "AppendEntries")
+@mutant(properties.LOG_MATCHING, Bounds(terms=1, entries=1, compactions=1), "willemt/raft #118", "AppendEntries")
 class SnapshotOneTooLate(Raft):
     """A follower that lacks only the last entry of a snapshot gets the entries after it, one index too low."""
 
@@ -274,7 +295,7 @@ class SnapshotOneTooLate(Raft):
         return super().entries_from(log, next_index, limit) if known else (0, log.entries[:limit])
 
 
-@mutant("Terms Never Go Back", Bounds(terms=2, entries=0, compactions=1), "willemt/raft #118", "UpdateTerm")
+@mutant(properties.TERMS_NEVER_GO_BACK, Bounds(terms=2, entries=0, compactions=1), "willemt/raft #118", "UpdateTerm")
 class SnapshotSetsTerm(Raft):
     """Loading a snapshot sets current_term to the term of its last entry."""
 
@@ -283,7 +304,7 @@ class SnapshotSetsTerm(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(terms=2, entries=1, heartbeats=1, compactions=1),
     "camunda #6092",
     "HandleAppendEntries",
@@ -296,7 +317,7 @@ class SnapshotDropsSuffix(Raft):
 
 
 @mutant(
-    "Commit Index Never Goes Back",
+    properties.COMMIT_INDEX_NEVER_GOES_BACK,
     Bounds(terms=1, entries=1, compactions=2),
     "hashicorp/raft #248",
     "HandleAppendEntries",
@@ -313,7 +334,10 @@ class InstallStaleSnapshot(Raft):
 
 
 @mutant(
-    "Committed Entries Stay", Bounds(terms=1, entries=1, compactions=1), "etcd #8091 (raftexample)", "AppendEntries"
+    properties.COMMITTED_ENTRIES_STAY,
+    Bounds(terms=1, entries=1, compactions=1),
+    "etcd #8091 (raftexample)",
+    "AppendEntries",
 )
 class CompactUncommitted(Raft):
     """A snapshot replaces the whole log, including entries that are not applied yet."""
@@ -322,7 +346,12 @@ class CompactUncommitted(Raft):
         return super().compacted_log(log, log.last_index, saved(whole(log)))
 
 
-@mutant("Log Matching", Bounds(servers=2, terms=1, entries=1, crashes=1, compactions=1), "goraft/raft #99", "Restart")
+@mutant(
+    properties.LOG_MATCHING,
+    Bounds(servers=2, terms=1, entries=1, crashes=1, compactions=1),
+    "goraft/raft #99",
+    "Restart",
+)
 class ForgetSnapshot(Raft):
     """A restarted server forgets its snapshot, and numbers the entries after it from 1."""
 
@@ -331,7 +360,7 @@ class ForgetSnapshot(Raft):
 
 
 @mutant(
-    "Refines the Specification",
+    properties.REFINES_THE_SPECIFICATION,
     Bounds(terms=2, entries=1, heartbeats=1, compactions=1, candidates={1: 0, 2: 1}),
     "hashicorp/raft #697",
     "HandleAppendEntries",
@@ -347,7 +376,7 @@ class SnapshotKeepsConflict(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(servers=3, terms=2, entries=0, changes=2),
     "redpanda #17675",
     "ChangeConfiguration",
@@ -360,7 +389,7 @@ class ChangeWhilePending(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(servers=4, terms=3, entries=0, changes=2, candidates={1: 0, 2: 1, 3: 0}, cut=((0, 2), (2, 3))),
     "copycat #23, braft #182, the correction of 2015 to thesis 4.1",
     "ChangeConfiguration",
@@ -373,7 +402,7 @@ class ChangeBeforeOwnCommit(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(terms=2, entries=0, changes=1, spares=1, learners=True, candidates={1: 0, 2: 1}),
     "thesis 4.2.1",
     "AdvanceCommitIndex",
@@ -388,7 +417,7 @@ class CountLearners(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(terms=2, entries=0, crashes=1, changes=2, candidates={1: 0, 2: 2}),
     "d-engine #431",
     "BecomeLeader",
@@ -402,7 +431,7 @@ class MembersFromFile(Raft):
 
 
 @mutant(
-    "Refines the Specification",
+    properties.REFINES_THE_SPECIFICATION,
     Bounds(terms=2, entries=0, changes=1, compactions=1, candidates={1: 0, 2: 1}),
     "canonical/raft #250",
     "Apply",
@@ -416,7 +445,7 @@ class SnapshotHasUncommittedMembers(Raft):
 
 
 @mutant(
-    "Leader Completeness",
+    properties.LEADER_COMPLETENESS,
     Bounds(terms=2, entries=0, compactions=1, changes=2, spares=1, candidates={1: 0, 2: 2}, cut=((1, 3), (2, 3))),
     "openraft #1808, scylladb #9551",
     "BecomeLeader",
@@ -433,7 +462,7 @@ class SnapshotKeepsOldMembers(Raft):
 
 
 @mutant(
-    "One Vote a Term",
+    properties.ONE_VOTE_A_TERM,
     Bounds(terms=1, entries=0, quorum_timeouts=1),
     "hazelcast #16643, nats-server #7698, redpanda #14",
     "HandleRequestVote",
@@ -448,7 +477,9 @@ class StepAsideClearsVote(Raft):
 # Reads
 
 
-@mutant("Linearizable Reads", Bounds(terms=2, entries=0, reads=1), "etcd #7331, redisraft PR #22", invisible=READS)
+@mutant(
+    properties.LINEARIZABLE_READS, Bounds(terms=2, entries=0, reads=1), "etcd #7331, redisraft PR #22", invisible=READS
+)
 class ReadBeforeOwnCommit(Raft):
     """A new leader answers reads at its commit index before it has committed an entry of its own term."""
 
@@ -457,7 +488,7 @@ class ReadBeforeOwnCommit(Raft):
 
 
 @mutant(
-    "Linearizable Reads",
+    properties.LINEARIZABLE_READS,
     Bounds(terms=2, entries=0, reads=2, candidates={1: 0, 2: 1}),
     "etcd #20418 (raft PR #397)",
     invisible=READS,
@@ -469,7 +500,7 @@ class LateHeartbeatConfirms(Raft):
         return self.is_quorum(state, {state.id, *(server for server, acked in enumerate(state.acked_round) if acked)})
 
 
-@mutant("Linearizable Reads", Bounds(terms=2, entries=0, reads=1), "thesis 6.4", invisible=READS)
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, entries=0, reads=1), "thesis 6.4", invisible=READS)
 class ReadWithoutConfirming(Raft):
     """A leader answers reads without checking that it is still the leader."""
 
@@ -478,7 +509,7 @@ class ReadWithoutConfirming(Raft):
 
 
 @mutant(
-    "Linearizable Reads",
+    properties.LINEARIZABLE_READS,
     Bounds(
         terms=2,
         entries=0,
@@ -501,7 +532,7 @@ class LearnerConfirmsLeader(Raft):
         return len(answered & members.members) >= self.quorum(len(members.voters))
 
 
-@mutant("Linearizable Reads", Bounds(terms=1, entries=0, reads=1), "thesis 6.4", invisible=READS)
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, entries=0, reads=1), "thesis 6.4", invisible=READS)
 class ReadLocallyWithoutLeader(Raft):
     """A server that knows no leader answers linearizable reads from its own state."""
 

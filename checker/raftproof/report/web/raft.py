@@ -17,7 +17,7 @@ from raftproof.model.properties import RAISED
 from raftproof.raft import Bounds, RaftLabels, raft_properties, raft_system
 from raftproof.raft.labels import command_text
 from raftproof.raft.process import Announcement, Crash, Node, core_input
-from raftproof.raft.properties import claim_named, is_leader, leadership, log_matching, log_of
+from raftproof.raft.properties import is_leader, leadership, log_matching, log_of, property_named
 from raftproof.raft.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import History
@@ -49,7 +49,7 @@ class RaftNarrator(Narrator):
 
     def __init__(self, bounds: Bounds, variant: str | None = None, focus: str | None = None) -> None:
         rules = variant_named(variant)
-        first = [claim_named(focus, bounds, rules)] if focus and focus != RAISED else []
+        first = [property_named(focus, bounds, rules)] if focus and focus != RAISED else []
         super().__init__(raft_system(bounds, rules), first + [p for p in raft_properties(bounds) if p.name != focus])
         self._refinement = refinement(bounds.servers, bounds.spares)
         change = (rules.__doc__ or "").partition("\n")[0] if variant else ""

@@ -36,6 +36,7 @@ from raftproof.refinement.actions import Actions, ActionSequence, Append, Refuse
 from raftproof.refinement.log import Log, LogEntry
 from raftproof.refinement.server import Server
 from raftproof.refinement.steps import TraceConfiguration
+from raftspec import properties
 
 STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
 COMPLETE = "the trace has every event that etcd's raft can record; an id always belongs to the same server"
@@ -386,7 +387,7 @@ class EtcdTraceValidator:
         index, members = server.applied, server.configuration
         if index >= max(1, len(self._bootstrap)) and self._in_force.setdefault(index, members) != members:
             reason = f"the change at {index} leads to {members}, but led to {self._in_force[index]} elsewhere"
-            raise Refused("State Machine Safety", reason)
+            raise Refused(properties.STATE_MACHINE_SAFETY.name, reason)
 
     # Messages
 

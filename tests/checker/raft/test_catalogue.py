@@ -1,0 +1,32 @@
+"""Every checked property is in the catalogue, and every property of the catalogue is checked."""
+
+import inspect
+import re
+
+from raftimpl.core.checks import INVARIANTS
+from raftproof.conformance.lockstep import run
+from raftproof.conformance.trace import properties as trace_properties
+from raftproof.raft import Bounds, safety
+from raftproof.raft.properties import on_request
+from raftspec import properties
+from raftspec.proof import RAFT
+
+MODEL_CHECKED = (*safety(Bounds()), *on_request(Bounds()))
+
+
+def test_the_catalogue_has_exactly_the_checked_properties() -> None:
+    proved = {each.name for each in (*RAFT.safety, *RAFT.steps)}
+    explored = {each.name for each in MODEL_CHECKED}
+    source = inspect.getsource(trace_properties) + inspect.getsource(run)
+    judged = {getattr(properties, constant).name for constant in re.findall(r"\bproperties\.([A-Z_]+)\b", source)}
+    assert proved | explored | judged | set(INVARIANTS) == set(properties.CATALOGUE)
+
+
+def test_the_model_checker_shows_the_meaning_in_the_catalogue() -> None:
+    for checked in MODEL_CHECKED:
+        assert checked.source == properties.CATALOGUE[checked.name].description
+
+
+def test_names_are_unique() -> None:
+    entries = [value for value in vars(properties).values() if isinstance(value, properties.RaftProperty)]
+    assert len(entries) == len(properties.CATALOGUE)
