@@ -10,7 +10,7 @@ import pytest
 from raftproof.conformance import judge_trace
 from raftproof.conformance.lockstep.api import LockstepPlan, drive
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.trace.api import FormatName
+from raftproof.conformance.trace.formats import FormatName
 from raftproof.errors import FormatError
 from tests.conftest import ROOT, THOROUGH
 from tests.support.extreme_numbers import changed_values

@@ -21,9 +21,9 @@ from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterPr
 from raftproof.conformance.lockstep.adapter_check import check_adapter
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
 from raftproof.conformance.lockstep.schedules import read_schedule
-from raftproof.conformance.trace.api import FORMATS as TRACE_FORMATS
 from raftproof.conformance.trace.api import judge_trace
 from raftproof.conformance.trace.conditions import allowed_conditions
+from raftproof.conformance.trace.formats import FORMATS as TRACE_FORMATS
 from raftproof.errors import UsageError
 from raftproof.judgement import Judgement
 from raftproof.model import Network

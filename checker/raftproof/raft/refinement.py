@@ -33,10 +33,11 @@ from raftproof.raft.process import (
     permute_server,
     whole,
 )
-from raftproof.refinement.actions import Actions, ActionSequence, Refused
+from raftproof.refinement.actions import Actions, Refused
 from raftproof.refinement.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
 from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.server import Server
+from raftproof.refinement.sequence import ActionSequence
+from raftproof.refinement.server import AppliedConfiguration, Server
 from raftproof.refinement.steps import TraceConfiguration, TraceState, TraceStep
 from raftspec import properties
 
@@ -110,7 +111,7 @@ class Refinement:
     def __init__(self, servers: int, spares: int = 0) -> None:
         self._names = [f"s{server}" for server in range(servers + spares)]
         self._voters = frozenset(range(servers))
-        self._actions = Actions(lambda change, _, members: change == members, when_appended=True)
+        self._actions = Actions(when_appended=True)
         for name in self._names:
             self._actions.add_server(name)
         self._known: dict[Observed, bool] = {}
@@ -226,7 +227,7 @@ class Refinement:
             votes_granted=frozenset([self._names[server] for server in state.votes_granted]),
             match_index=tuple(sequence_match(state, self._names)),
             configuration=first,
-            configurations=((0, first),),
+            configurations=(AppliedConfiguration(0, first),),
         )
         return self._actions.configured(server)
 

@@ -13,8 +13,9 @@ from functools import partial
 from typing import Any
 
 from raftproof.refinement import steps as msg
-from raftproof.refinement.actions import ActionSequence, Append, Refused
+from raftproof.refinement.actions import Append, Fact, Refused
 from raftproof.refinement.log import Log, LogEntry
+from raftproof.refinement.sequence import ActionSequence
 from raftproof.refinement.server import Server
 from raftproof.refinement.steps import TraceState, TraceStep
 from raftspec import properties
@@ -44,8 +45,8 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
     if message is not None and isinstance(content, Append) and content.term == sequence.now.current_term:
         receive_append(sequence, step, message, content)
     if isinstance(message, ABOUT_VOTES) and step.state.commit == message.commit > sequence.now.commit_index:
-        i, u, t = message.commit, message.commit_term, content
-        sequence.take("LearnCommitted", ("told", (i, u, t)), i=i, u=u, t=t)
+        told = Fact("told", (message.commit, message.commit_term, content))
+        sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=content)
     if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
         step_aside(sequence, step, log)
     if step.state.role == "leader":
@@ -55,7 +56,8 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
 
 def change_term(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     """Take UpdateTerm for a newer term, or Timeout if the server has started an election."""
-    state, message = step.state, step.message
+    state = step.state
+    message = step.message
     is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
     starts = state.vote == sequence.n and state.role in ("candidate", "leader") and not is_heard
     while sequence.now.current_term < state.term:
@@ -78,10 +80,12 @@ def receive_vote_request(sequence: ActionSequence, step: TraceStep, message: msg
 
 
 def receive_pre_vote(sequence: ActionSequence, step: TraceStep, message: msg.PreVote) -> None:
-    """Take HandleRequestPreVote if a vote is promised. A rejection needs no action."""
+    """Take HandleRequestPreVote if a pre-vote is granted. A rejection needs no action."""
     if any(isinstance(sent, msg.PreVoteResponse) and sent.granted for sent in step.sends):
-        c, t, i, u = message.sender, message.term, message.last_index, message.last_term
-        sequence.take("HandleRequestPreVote", ("pre_vote_request", (c, t, i, u)), c=c, t=t, i=i, u=u)
+        request = Fact("pre_vote_request", (message.sender, message.term, message.last_index, message.last_term))
+        sequence.take(
+            "HandleRequestPreVote", request, c=message.sender, t=message.term, i=message.last_index, u=message.last_term
+        )
 
 
 def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Message, append: Append) -> None:
@@ -95,7 +99,8 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
         append = append.without_known_entries(sequence.now.log)
     last = append.entries.last
     is_changed = step.log is not None or step.state.commit != sequence.now.commit_index
-    if step.state.last < append.entries.start or any(not one.success and one.term == append.term for one in answers):
+    is_refused = any(not answer.success and answer.term == append.term for answer in answers)
+    if is_refused or step.state.last < append.entries.start:
         sequence.refuse_entries(append, step.state.last)
     elif is_changed or any(answer.success and answer.index == last for answer in answers):
         if not is_changed and last <= sequence.now.commit_index:
@@ -124,7 +129,7 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     if not sequence.now.leader:
         apply_for(ActionSequence.become_leader, sequence, step, log)
         sequence.become_leader()
-    if not log.first_difference(sequence.now.log) > sequence.now.log.last:
+    if log.first_difference(sequence.now.log) <= sequence.now.log.last:
         reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
         sequence.differ(Refused(properties.LEADER_APPEND_ONLY.name, reason, "log"))
         return
@@ -158,7 +163,9 @@ def settle(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
 
 def prepare_commit(sequence: ActionSequence, step: TraceStep, log: Log, index: int) -> None:
     """Commit and apply the configuration changes that must be in force before an index can be committed."""
-    while 0 < (change := next_change(sequence, step, log)) <= index and not can_commit(sequence, index):
+    for change in changes_to_apply(sequence, step, log):
+        if change > index or can_commit(sequence, index):
+            return
         if change > sequence.now.commit_index:
             lowest = own_entry_from(sequence, change)
             if lowest >= index or not can_commit(sequence, lowest):
@@ -179,27 +186,34 @@ def own_entry_from(sequence: ActionSequence, index: int) -> int:
 # Configuration changes that count when they are applied
 
 
-def next_change(sequence: ActionSequence, step: TraceStep, log: Log) -> int:
-    """Return the index of the next change if the reported state allows that it is applied in this step, else 0."""
-    change = sequence.next_change()
-    if not 0 < change <= step.state.commit:
-        return 0
-    wanted = step.state.configuration
-    later = (members for index, members in log.changes if change <= index <= step.state.commit)
-    return change if wanted is None or any(map(wanted.has_voters_of, later)) else 0
+def changes_to_apply(sequence: ActionSequence, step: TraceStep, log: Log) -> Iterator[int]:
+    """Yield the index of the next change, as long as the reported state allows that it is applied in this step.
+
+    The caller applies each change before it asks for the next one.
+    """
+    reported = step.state.configuration
+    while True:
+        change = sequence.next_change()
+        if not 0 < change <= step.state.commit:
+            return
+        later = (members for index, members in log.changes if change <= index <= step.state.commit)
+        if reported is not None and not any(map(reported.has_voters_of, later)):
+            return
+        yield change
 
 
 def apply_for(action: Callable[[ActionSequence], None], sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     """Apply committed changes until an action is possible."""
-    while 0 < (change := next_change(sequence, step, log)) <= sequence.now.commit_index and not sequence.allows(action):
+    for change in changes_to_apply(sequence, step, log):
+        if change > sequence.now.commit_index or sequence.allows(action):
+            return
         sequence.apply_change(change, sequence.now.log.change_at(change))
 
 
 def apply_reported(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     """Apply committed changes until the reported configuration is in force."""
-    while step.state.configuration not in (None, sequence.now.configuration):
-        change = next_change(sequence, step, log)
-        if not 0 < change <= sequence.now.commit_index:
+    for change in changes_to_apply(sequence, step, log):
+        if change > sequence.now.commit_index or step.state.configuration in (None, sequence.now.configuration):
             return
         sequence.apply_change(change, sequence.now.log.change_at(change))
 
@@ -215,7 +229,8 @@ def require_equal(sequence: ActionSequence, state: TraceState, log: Log) -> None
 
 def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) -> Iterator[Refused]:
     """Yield a refusal for each reported value to which the actions do not lead."""
-    now, members = sequence.now, state.configuration
+    now = sequence.now
+    members = state.configuration
     role = "follower" if state.role == "pre-candidate" else state.role
     for name, known, shown in (
         ("term", now.current_term, state.term),
@@ -254,16 +269,18 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
 
 def content_of(message: msg.Message, sender: Server) -> Content:
     """Return the content of a message; `sender` is the state of its sender."""
-    log, n, term = sender.log, message.sender, message.term
+    log = sender.log
+    leader = message.sender
+    term = message.term
     match message:
         case msg.AppendEntries():
             entries = (LogEntry(entry.term, entry.configuration) for entry in message.entries)
             sent = Log(message.prev_index, message.prev_index).followed_by(entries)
-            return Append(term, n, message.prev_term, sent, message.commit)
+            return Append(term, leader, message.prev_term, sent, message.commit)
         case msg.Heartbeat(commit=commit):
-            return Append(term, n, log.term_at(commit), log.part(commit, commit), commit)
+            return Append(term, leader, log.term_at(commit), log.part(commit, commit), commit)
         case msg.InstallSnapshot(index=index):
-            return Append(term, n, 0, log.part(0, index), index)
+            return Append(term, leader, 0, log.part(0, index), index)
     return sender.current_term if isinstance(message, ABOUT_VOTES) else None
 
 
@@ -300,27 +317,31 @@ def is_refusal(message: msg.Message) -> bool:
 
 def check_vote_message(sequence: ActionSequence, message: Any) -> None:
     """Check a request for a vote or pre-vote, or a response, which may be a repeated one."""
-    n, term, to = sequence.n, message.term, message.to
+    n = sequence.n
+    term = message.term
+    to = message.to
     if message.commit or message.commit_term:
         sequence.take("TellCommitted", i=message.commit)
-        told = ("told", (message.commit, message.commit_term, sequence.now.current_term))
+        told = Fact("told", (message.commit, message.commit_term, sequence.now.current_term))
         sequence.require_sent("TellCommitted", told)
     match message:
         case msg.RequestVote():
             sequence.take("RequestVote")
-            sequence.require_sent("RequestVote", ("request_vote", (n, term, message.last_index, message.last_term)))
+            sequence.require_sent("RequestVote", Fact("request_vote", (n, term, message.last_index, message.last_term)))
         case msg.RequestVoteResponse(granted=True) if sequence.now.voted_for != to or sequence.now.is_vote_kept:
-            sequence.require_sent("HandleRequestVote", ("vote", (n, term, to)))
+            sequence.require_sent("HandleRequestVote", Fact("vote", (n, term, to)))
         case msg.PreVote():
             sequence.take("RequestPreVote", t=term)
-            request = ("pre_vote_request", (n, term, message.last_index, message.last_term))
+            request = Fact("pre_vote_request", (n, term, message.last_index, message.last_term))
             sequence.require_sent("RequestPreVote", request)
         case msg.PreVoteResponse(granted=True):
-            sequence.require_sent("HandleRequestPreVote", ("pre_vote", (n, term, to)))
+            sequence.require_sent("HandleRequestPreVote", Fact("pre_vote", (n, term, to)))
 
 
 def check_snapshot(sequence: ActionSequence, message: msg.InstallSnapshot) -> None:
-    log, index = sequence.now.log, message.index
+    """Check that a sent snapshot has the term and the members of the sender's log at its index."""
+    log = sequence.now.log
+    index = message.index
     if log.term_at(index) != message.index_term:
         reason = f"the entry at {index} has term {log.term_at(index)}, not {message.index_term}"
         sequence.differ(Refused("AppendEntries", reason, "term of a snapshot"))

@@ -5,18 +5,26 @@ Only the start of each term is stored, so a log of a million entries in a few te
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable, Iterator
-from operator import itemgetter
+from operator import attrgetter
 from typing import Any, NamedTuple
 
-index_of = itemgetter(0)
-"""Return the index of a configuration change."""
+
+class LoggedChange(NamedTuple):
+    """A configuration change, and the index of its entry."""
+
+    at: int
+    change: Any
+
+
+index_of = attrgetter("at")
 
 
 class LogEntry(NamedTuple):
-    """A log entry. `change` is its configuration change, or None."""
+    """A log entry, without its data."""
 
     term: int
     change: Any = None
+    """The configuration change, or None. Our traces have the new members here, etcd's only the difference."""
 
     def __str__(self) -> str:
         members = "" if self.change is None else f" with the members {self.change}"
@@ -24,16 +32,20 @@ class LogEntry(NamedTuple):
 
 
 class Log(NamedTuple):
-    """The entries after `start` up to `last`: `terms[k]` is the term from `firsts[k]` on; `changes` in order of index.
+    """An immutable log, or a part of one, stored as runs: a run is a stretch of entries with the same term.
 
-    A complete log has `start` 0; messages contain parts of logs. Immutable.
+    A log with the terms 2, 2, 2, 7, 7 has `firsts` (1, 4) and `terms` (2, 7).
     """
 
     start: int = 0
+    """The index before the first entry: 0 for a complete log, prevLogIndex for the entries of a message."""
     last: int = 0
     firsts: tuple[int, ...] = ()
+    """The first index of each run."""
     terms: tuple[int, ...] = ()
-    changes: tuple[tuple[int, Any], ...] = ()
+    """The term of each run."""
+    changes: tuple[LoggedChange, ...] = ()
+    """The configuration changes, in order of index."""
 
     def term_at(self, index: int) -> int:
         """Return the term of an entry, 0 if there is none at this index."""
@@ -48,15 +60,17 @@ class Log(NamedTuple):
     def change_at(self, index: int) -> Any:
         """Return the configuration change of an entry, or None."""
         position = bisect_left(self.changes, index, key=index_of)
-        found = self.changes[position : position + 1]
-        return found[0][1] if found and found[0][0] == index else None
+        if position < len(self.changes) and self.changes[position].at == index:
+            return self.changes[position].change
+        return None
 
     def last_change(self, index: int) -> int:
         """Return the index of the last configuration change up to an index, 0 without one."""
         position = bisect_right(self.changes, index, key=index_of)
-        return self.changes[position - 1][0] if position else 0
+        return self.changes[position - 1].at if position else 0
 
     def cut(self, last: int) -> "Log":
+        """Return the entries up to `last`."""
         if last >= self.last:
             return self
         runs = bisect_right(self.firsts, last)
@@ -75,8 +89,12 @@ class Log(NamedTuple):
         return Log(start, whole.last, (start + 1, *whole.firsts[first + 1 :]), whole.terms[first:], changes)
 
     def followed_by(self, entries: Iterable[LogEntry]) -> "Log":
-        last, term_before = self.last, self.terms[-1] if self.terms else None
-        firsts, terms, changes = [], [], []
+        """Return the log with more entries at its end."""
+        last = self.last
+        term_before = self.terms[-1] if self.terms else None
+        firsts = []
+        terms = []
+        changes = []
         for term, change in entries:
             last += 1
             if term != term_before:
@@ -84,10 +102,11 @@ class Log(NamedTuple):
                 terms.append(term)
                 term_before = term
             if change is not None:
-                changes.append((last, change))
+                changes.append(LoggedChange(last, change))
         # Without a new term, the tuples are shared: an append does not take longer with more terms.
-        return Log(self.start, last, self.firsts + tuple(firsts), self.terms + tuple(terms),
-                   self.changes + tuple(changes))  # fmt: skip
+        return Log(
+            self.start, last, self.firsts + tuple(firsts), self.terms + tuple(terms), self.changes + tuple(changes)
+        )
 
     def __iter__(self) -> Iterator[LogEntry]:
         return (self.entry(index) for index in range(self.start + 1, self.last + 1))
@@ -102,6 +121,7 @@ class Log(NamedTuple):
         """
         index = (other.start if start is None else start) + 1
         last = other.last if last is None else last
+        # Logs mostly differ only in their last run. Comparing tuples skips all earlier runs at once.
         runs = bisect_right(other.firsts, last)
         if runs and self.start == other.start and self.has_runs(other.firsts[:runs], other.terms[:runs]):
             begin = other.firsts[runs - 1]
@@ -125,7 +145,7 @@ class Log(NamedTuple):
         return 0
 
     def has_runs(self, firsts: tuple[int, ...], terms: tuple[int, ...]) -> bool:
-        """Return whether the log begins with these runs. Fast, because logs mostly have a long common beginning."""
+        """Return whether the log begins with these runs."""
         return self.firsts[: len(firsts)] == firsts and self.terms[: len(terms)] == terms
 
     def end_of_run(self, index: int) -> int:

@@ -8,16 +8,24 @@ from raftproof.refinement.log import Log
 from raftproof.refinement.steps import TraceConfiguration, in_braces
 
 
-class Server(msgspec.Struct, frozen=True):
-    """The state of a server. Immutable; the fields are variables of the specification.
+class TermIndex(msgspec.Struct, frozen=True, order=True):
+    """An index that belongs to a term. A later term is greater, whatever its index."""
 
-    `match_index` and `votes_granted` are upper limits: an implementation that knows less can only do less.
-    `applied` is the index of the last applied configuration change. `configuration` counts for the server, and
-    `configurations` has those after the changes that it has applied, each with the index of the change. `acknowledged`
-    has the latest term with acknowledged entries, and the last index of them. `leader_commit` has the latest term
-    with a message of the leader, and the highest commit index in these messages. `is_vote_kept`: `voted_for` is left
-    over from an earlier term, so no vote was given in this one.
-    """
+    term: int = 0
+    index: int = 0
+
+
+class AppliedConfiguration(msgspec.Struct, frozen=True):
+    """The members after the change at an index of the log; at index 0, the first members."""
+
+    index: int
+    members: TraceConfiguration
+
+
+class Server(msgspec.Struct, frozen=True):
+    """The state of a server. Immutable."""
+
+    # Variables of the specification
 
     current_term: int = 0
     voted_for: str | None = None
@@ -26,23 +34,40 @@ class Server(msgspec.Struct, frozen=True):
     leader: bool = False
     commit_index: int = 0
     votes_granted: frozenset[str] = frozenset()
+    """All votes that it has received. An implementation may count fewer: then it can only do less."""
     match_index: tuple[tuple[str, int], ...] = ()
+    """The highest acknowledged index by server, as the items of a dict. An upper limit, like `votes_granted`."""
     applied: int = 0
+    """The index of the last applied configuration change."""
     configuration: TraceConfiguration = TraceConfiguration()
-    configurations: tuple[tuple[int, TraceConfiguration], ...] = ()
-    acknowledged: tuple[int, int] = (0, 0)
-    leader_commit: tuple[int, int] = (0, 0)
+    """The members that count for its quorums."""
+
+    # Facts about its past, which the specification keeps in the set of all sent messages or does not need
+
+    configurations: tuple[AppliedConfiguration, ...] = ()
+    """The first members, and those after each change that it has applied."""
+    acknowledged: TermIndex = TermIndex()
+    """The latest term in which it has acknowledged entries, and the last index of them."""
+    leader_commit: TermIndex = TermIndex()
+    """The latest term with a message of the leader, and the highest commit index in these messages."""
     is_vote_kept: bool = False
+    """Whether `voted_for` is left over from an earlier term, so that no vote was given in this one."""
 
     @property
     def role(self) -> str:
-        return "leader" if self.leader else "candidate" if self.candidate else "follower"
+        if self.leader:
+            return "leader"
+        return "candidate" if self.candidate else "follower"
+
+    @property
+    def first_configuration(self) -> TraceConfiguration:
+        return self.configurations[0].members
 
     def configuration_at(self, index: int) -> TraceConfiguration | None:
         """Return the configuration after the change at an index, None if it is unknown; 0 is for the first one."""
-        for at, members in reversed(self.configurations):
-            if at == index:
-                return members
+        for past in reversed(self.configurations):
+            if past.index == index:
+                return past.members
         change = self.log.change_at(index)
         return change if isinstance(change, TraceConfiguration) else None
 
@@ -63,5 +88,5 @@ class Server(msgspec.Struct, frozen=True):
         if self.candidate:
             known["votes"] = in_braces(self.votes_granted)
         if self.leader:
-            known["match"] = "{" + ", ".join(f"{p}: {i}" for p, i in sorted(self.match_index)) + "}"
+            known["match"] = "{" + ", ".join(f"{server}: {index}" for server, index in sorted(self.match_index)) + "}"
         return known

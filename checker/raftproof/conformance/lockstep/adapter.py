@@ -15,8 +15,8 @@ from typing import Any
 
 import msgspec
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError, shown
-from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.errors import UsageError
 from raftproof.lines import MAX_LINE_BYTES
 

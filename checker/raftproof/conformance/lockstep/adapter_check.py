@@ -9,6 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import NamedTuple
 
+from raftproof.conformance.errors import InconclusiveError, UnknownStateError
 from raftproof.conformance.lockstep.message_pool import SentMessage
 from raftproof.conformance.lockstep.protocol import (
     Adapter,
@@ -20,7 +21,6 @@ from raftproof.conformance.lockstep.protocol import (
 )
 from raftproof.conformance.lockstep.run import LockstepRun, deliver_all, recovers
 from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
-from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError
 from raftproof.judgement import Judgement, Rejection
 from raftproof.model import Network
 from raftproof.refinement.steps import AppendEntries, TraceStep

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
+from raftproof.conformance.errors import InconclusiveError, UnknownStateError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.protocol import Adapter, LockstepEvent
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
@@ -26,7 +27,7 @@ from raftproof.conformance.lockstep.schedules import (
     write_schedule,
 )
 from raftproof.conformance.trace.conditions import CONDITIONS, allowed_conditions
-from raftproof.conformance.trace.network import InconclusiveError, UnknownStateError, network_named
+from raftproof.conformance.trace.network import network_named
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.errors import UsageError

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import msgspec
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.protocol import AdapterError, LockstepEvent
 from raftproof.conformance.lockstep.run import LockstepRun
-from raftproof.conformance.trace.network import InconclusiveError
 from raftproof.engine.shrinking import shrink
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file

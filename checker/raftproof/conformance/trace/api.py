@@ -3,22 +3,21 @@
 import time
 from collections.abc import Callable, Collection
 from pathlib import Path
-from typing import Literal, get_args
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
-from raftproof.conformance.trace.network import InconclusiveError, network_named
+from raftproof.conformance.trace.formats import FORMATS, FormatName
+from raftproof.conformance.trace.network import network_named
 from raftproof.conformance.trace.validator import TraceValidator, read_header
-from raftproof.errors import FormatError, UsageError
+from raftproof.errors import FormatError, UsageError, unknown_name
 from raftproof.judgement import Judgement
 from raftproof.lines import open_lines
 from raftproof.model import Network
 
-FormatName = Literal["raftproof", "etcd"]
-
 PROGRESS_EVERY = 1_000
 """Number of events between two calls of the progress function."""
 
-FORMATS: tuple[FormatName, ...] = get_args(FormatName)
+Validator = TraceValidator | EtcdTraceValidator
 
 
 def judge_trace(
@@ -29,51 +28,83 @@ def judge_trace(
     *,
     allow: Collection[str] = (),
     strict: bool = False,
-    observe: Callable[[TraceValidator | EtcdTraceValidator, str], None] | None = None,
+    observe: Callable[[Validator, str], None] | None = None,
 ) -> Judgement:
-    """Judge the recorded trace of a cluster; `file` may be "-" for stdin.
+    r"""Judge the recorded trace of a cluster.
 
-    `network` is the kind of network between the servers; by default the one named in the trace, or the least reliable.
-    Steps that differ from the specification, but break no promise of Raft, are listed. `allow` names the conditions
-    that may be false; the name of an action stands for its harmless ones. The first other difference is rejected if
-    `strict`, and always in the format etcd.
-    `observe` is called after each line, with the judge and the line.
-    `progress` is called with the number of events and the seconds. The time is linear in the number of events, memory
-    is bounded. Raises FormatError, with the line, for an invalid trace.
+    The time is linear in the number of events, and memory is bounded. docs/reference/traces.md has the formats.
+
+    Args:
+        file: The trace, one JSON value a line, perhaps compressed with gzip; "-" for stdin.
+        format: "raftproof" for our own format, "etcd" for the traces of etcd's raft library.
+        network: The faults that messages may have. By default, the network that the trace names, or "duplicating".
+        progress: Called regularly with the number of judged events and the seconds.
+        allow: The conditions that may be false. The name of an action stands for its harmless conditions.
+        strict: Reject the first difference that is not allowed. The format etcd always does.
+        observe: Called after each line, with the validator and the line.
+
+    Returns:
+        The judgement. Its verdict is "accept" if the specification allows every step, "reject" if a safety property is
+        violated, "differs" if there are only differences from the specification, or "inconclusive".
+
+    Raises:
+        FormatError: The file cannot be read, or a line is invalid.
+        UsageError: The format, the network or a name in `allow` is unknown, or the format etcd is used with `allow`.
+
+    Example:
+        A server forgets its term in a crash.
+
+        >>> import json, tempfile
+        >>> new = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+        >>> records = [
+        ...     {"format": "raftproof/trace/1", "servers": ["a", "b", "c"]},
+        ...     {"server": "a", "event": "start", "state": new},
+        ...     {"server": "a", "event": "timeout", "state": new | {"term": 1, "vote": "a", "role": "candidate"}},
+        ...     {"server": "a", "event": "start", "state": new},
+        ... ]
+        >>> with tempfile.TemporaryDirectory() as folder:
+        ...     file = Path(folder, "trace.jsonl")
+        ...     _ = file.write_text("\n".join(map(json.dumps, records)))
+        ...     judgement = judge_trace(file)
+        >>> judgement.verdict, judgement.rejection.rule
+        ('reject', 'Terms Never Go Back')
     """
+    if format not in FORMATS:
+        raise unknown_name("format", format, FORMATS)
     if format == "etcd" and allow:
         raise UsageError("the format etcd does not support --allow")
     network = network_named(network)
     started = time.monotonic()
-    rejection, why = None, ""
+    rejection = None
+    why = ""
     with open_lines(str(file)) as lines:
-        judge: TraceValidator | EtcdTraceValidator
+        validator: Validator
         if format == "etcd":
-            judge = EtcdTraceValidator(network or Network.DUPLICATING)
+            validator = EtcdTraceValidator(network or Network.DUPLICATING)
         else:
-            judge = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
+            validator = TraceValidator(read_header(lines), network, allow=allow, strict=strict)
         try:
             for text in lines:
-                rejection = judge.line(lines, text)
+                rejection = validator.line(lines, text)
                 if observe:
-                    observe(judge, text)
+                    observe(validator, text)
                 if rejection is not None:
                     break
                 if progress and lines.number % PROGRESS_EVERY == 0:
-                    progress(judge.checked, time.monotonic() - started)
+                    progress(validator.checked, time.monotonic() - started)
         except InconclusiveError as inconclusive:
             why = f"{inconclusive} (line {lines.number})"
-    if not (rejection or why or judge.checked):
-        raise FormatError(lines.name, 0, f"the trace has no {judge.unit}")
+    if not (rejection or why or validator.checked):
+        raise FormatError(lines.name, 0, f"the trace has no {validator.unit}")
     return Judgement(
-        lines.name,
-        judge.checked,
-        judge.unit,
-        judge.against,
-        judge.assumptions,
-        rejection,
-        why,
-        judge.details,
-        time.monotonic() - started,
-        tuple(judge.differences.values()),
+        subject=lines.name,
+        checked=validator.checked,
+        unit=validator.unit,
+        against=validator.against,
+        assumptions=validator.assumptions,
+        rejection=rejection,
+        why=why,
+        details=validator.details,
+        seconds=time.monotonic() - started,
+        differences=tuple(validator.differences.values()),
     )

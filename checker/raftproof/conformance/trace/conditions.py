@@ -4,8 +4,8 @@ A condition is needed unless there is evidence that it is not. The evidence is o
 
 - The proof succeeds for a specification without it. The name is then that of this control in
   tests/checker/prove/safety/controls.
-- No claim of the proof mentions its subject: pre-votes, learners, refusals, and the order and number of deliveries.
-- Other actions of the specification have the same effect, and the judge takes them: see `ObservedStep`.
+- No invariant of the proof mentions its subject: pre-votes, learners, refusals, and the order and number of deliveries.
+- Other actions of the specification have the same effect, and the validator takes them: see `ObservedStep`.
 """
 
 from collections.abc import Collection, Iterator
@@ -13,17 +13,21 @@ from difflib import get_close_matches
 from typing import NamedTuple
 
 from raftproof.errors import UsageError
-from raftproof.refinement.actions import ACTIONS, CHANGED_BY, RULE_OF, Refused
+from raftproof.refinement.actions import ACTIONS, Refused
+from raftproof.refinement.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties
 
 
 class Condition(NamedTuple):
-    """A condition of an action. `guard` is that of its refusals; `name` describes a step that differs from it."""
+    """A condition of an action."""
 
     name: str
+    """The name for reports and `--allow`. It describes a step that differs from the condition."""
     action: str
     guard: str
+    """The `guard` of its refusals."""
     is_needed: bool
+    """Whether the proof needs it. A step that differs from a needed condition is unsafe."""
 
 
 HARMLESS = {
@@ -126,7 +130,8 @@ def all_conditions() -> Iterator[Condition]:
             yield from (Condition(name, action, guard, is_needed) for name, guard in guards.items())
     # The effect of an action is a condition, too: Restart.log says that a restart keeps the log.
     effects = [(action, value) for action, values in CHANGED_BY.items() for value in values]
-    for action, value in (*effects, *((action, value) for value, action in RULE_OF.items())):
+    effects += [(action, value) for value, action in RULE_OF.items()]
+    for action, value in effects:
         name = "log" if value == "last index" else value.replace(" ", "-")
         yield Condition(f"{action}.{name}", action, value, True)
 
@@ -148,12 +153,15 @@ def allowed_conditions(names: Collection[str]) -> frozenset[str]:
     Raises UsageError for an unknown name.
     """
     allowed: set[str] = set()
-    for name in [names] if isinstance(names, str) else names:
+    if isinstance(names, str):
+        names = [names]
+    for name in names:
         if name in CONDITIONS:
             allowed.add(name)
         elif name in ACTIONS or name in HARMLESS:
             allowed.update(HARMLESS.get(name, ()))
         else:
-            (example,) = get_close_matches(name, [*CONDITIONS, *ACTIONS], 1) or ["campaign-as-learner"]
+            similar = get_close_matches(name, [*CONDITIONS, *ACTIONS], 1)
+            example = similar[0] if similar else "campaign-as-learner"
             raise UsageError(f"invalid --allow {name!r}: expected a condition or an action, such as {example}")
     return frozenset(allowed)

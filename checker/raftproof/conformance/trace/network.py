@@ -1,9 +1,18 @@
-"""The networks: which sent messages may still arrive, how often and in which order."""
+"""The networks of a trace: which sent messages may still arrive, how often and in which order.
+
+A trace does not show losses, so a message stays here until it arrives, or until it is the oldest of too many.
+
+Each message is stored with its *content*: facts that the sender knew and the message's fields do not show, such as the
+entries in a snapshot. The validator gets the content back when the message arrives.
+
+`raftproof.model.networks` has the same three kinds for the model checker, which must never forget a message.
+"""
 
 from collections import OrderedDict, defaultdict, deque
 from collections.abc import Hashable
-from typing import Any
+from typing import Any, NamedTuple
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.refinement.actions import Refused
@@ -12,23 +21,24 @@ MAX_REMEMBERED = 200_000
 """Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""
 
 Link = tuple[str, str]
+"""The sender and the receiver of a message."""
 
 
-class InconclusiveError(Exception):
-    """Raised when the trace has too little information, or more than can be remembered; the text says which."""
+class QueuedMessage(NamedTuple):
+    """A message on a link of a FIFO network."""
 
-
-class UnknownStateError(InconclusiveError):
-    """Raised when a server has differed from the specification, and its state is not known any more."""
+    message: Hashable
+    content: Any
 
 
 class DuplicatingNetwork:
-    """Messages may be lost, duplicated and reordered. They are compared by value and stored with a `content`."""
+    """Messages may be lost, duplicated and reordered. They are compared by value."""
 
     meaning = "messages may be lost, repeated and reordered"
 
     def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
-        self._max_remembered, self._has_forgotten = max_remembered, False
+        self._max_remembered = max_remembered
+        self._has_forgotten = False
         self._sent = OrderedDict[Hashable, Any]()
 
     def send(self, link: Link, message: Hashable, content: Any) -> None:
@@ -61,7 +71,10 @@ class UnorderedNetwork(DuplicatingNetwork):
     """Messages may be lost and reordered; each arrives at most once."""
 
     meaning = "messages may be lost and reordered; each arrives at most once"
-    _count = 0
+
+    def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
+        super().__init__(max_remembered)
+        self._count = 0  # `_sent` has a list of contents for each message: one for each copy in flight
 
     def send(self, link: Link, message: Hashable, content: Any) -> None:
         """Add a sent message; above the limit, forget all that are equal to the oldest one."""
@@ -91,12 +104,12 @@ class FifoNetwork(UnorderedNetwork):
 
     def __init__(self, max_remembered: int = MAX_REMEMBERED) -> None:
         super().__init__(max_remembered)
-        self._links = defaultdict[Link, deque[tuple[Hashable, Any]]](deque)
+        self._links = defaultdict[Link, deque[QueuedMessage]](deque)
 
     def send(self, link: Link, message: Hashable, content: Any) -> None:
         """Add a sent message; above the limit, forget the oldest on its link."""
         queue = self._links[link]
-        queue.append((message, content))
+        queue.append(QueuedMessage(message, content))
         if len(queue) > self._max_remembered:
             queue.popleft()
             self._has_forgotten = True
@@ -107,12 +120,12 @@ class FifoNetwork(UnorderedNetwork):
         Of several equal messages it takes the first, so that as many as possible can still arrive.
         """
         queue = self._links[link]
-        place = next((place for place, (sent, _) in enumerate(queue) if sent == message), None)
+        place = next((place for place, queued in enumerate(queue) if queued.message == message), None)
         if place is None:
             raise self._not_sent()
         for _ in range(place):
             queue.popleft()
-        return queue.popleft()[1]
+        return queue.popleft().content
 
 
 NETWORKS: dict[Network, type[DuplicatingNetwork]] = {

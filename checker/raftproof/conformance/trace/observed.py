@@ -5,11 +5,12 @@ A false condition is reported, and the action is taken all the same. So the rest
 
 from msgspec.structs import replace
 
-from raftproof.conformance.trace.network import UnknownStateError
-from raftproof.refinement.actions import Actions, ActionSequence, Append, Differ, Refused
+from raftproof.conformance.errors import UnknownStateError
+from raftproof.refinement.actions import Actions, Append, Differ, Refused
 from raftproof.refinement.inference import apply_reported, unexplained_values
 from raftproof.refinement.log import Log
-from raftproof.refinement.server import Server
+from raftproof.refinement.sequence import ActionSequence
+from raftproof.refinement.server import AppliedConfiguration, Server, TermIndex
 from raftproof.refinement.steps import TraceStep
 
 
@@ -30,9 +31,11 @@ class ObservedStep(ActionSequence):
         """Restart at the first index with the reported members. Later changes are applied when a step needs them."""
         state = self._step.state
         first = self.now.configurations[0]
-        known = () if self._actions.when_appended else (first, *self.now.log.changes)
-        index, members = next((one for one in known if one[1] == state.configuration), first)
-        self.restart(state.commit, index, members)
+        possible = [first]
+        if not self._actions.when_appended:
+            possible += [AppliedConfiguration(index, members) for index, members in self.now.log.changes]
+        start = next((each for each in possible if each.members == state.configuration), first)
+        self.restart(state.commit, start.index, start.members)
 
     # Steps that other actions explain
 
@@ -69,7 +72,7 @@ class ObservedStep(ActionSequence):
             append = append._replace(commit=commit)
         super().handle(append)
         log = self.now.log
-        _, heard = max(self.now.leader_commit, (append.term, append.commit))
+        heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
         if self.now.commit_index < commit <= min(heard, self.acknowledged_in(append.term), log.last):
             reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
             self.differ(Refused("HandleAppendEntries", reason, "commits acknowledged"))
@@ -78,14 +81,16 @@ class ObservedStep(ActionSequence):
     def note_commit(self, append: Append) -> None:
         """Remember the commit index in a message of the leader, even if the server cannot use it yet."""
         if append.term == self.now.current_term:
-            self.now = replace(self.now, leader_commit=max(self.now.leader_commit, (append.term, append.commit)))
+            self.now = replace(
+                self.now, leader_commit=max(self.now.leader_commit, TermIndex(append.term, append.commit))
+            )
 
     # The reported state
 
-    def compare(self, leaders: Log | None) -> None:
+    def compare(self, leader_log: Log | None) -> None:
         """Report each value that the actions do not explain, and continue from the reported state.
 
-        `leaders` is the log of the leader of the term. Raises UnknownStateError.
+        `leader_log` is the log of the leader of the term. Raises UnknownStateError.
         """
         state = self._step.state
         log = self._log
@@ -98,7 +103,7 @@ class ObservedStep(ActionSequence):
                 self.differ(self.mismatch("log", self.now.log, log))
             raise UnknownStateError(f"the log of {self.n} is unknown: it ends at {state.last}, not at {log.last}")
         if unexplained:
-            self._take_over(log.cut(state.last), leaders)
+            self._take_over(log.cut(state.last), leader_log)
         apply_reported(self, self._step, self.now.log)
         # The members are never taken over: quorums are always those of the log.
         members = self.now.configuration
@@ -130,7 +135,8 @@ class ObservedStep(ActionSequence):
                     return Refused(refusal.action, f"{refusal.reason}; a quorum of {members} does", "members of entry")
         return refusal
 
-    def _take_over(self, log: Log, leaders: Log | None) -> None:
+    def _take_over(self, log: Log, leader_log: Log | None) -> None:
+        """Continue from the reported state. Facts that it does not show are kept as far as they still apply."""
         state = self._step.state
         now = self.now
         is_same_term = state.term == now.current_term
@@ -138,6 +144,7 @@ class ObservedStep(ActionSequence):
         own_vote = frozenset([self.n] if state.vote == self.n else [])
         votes = now.votes_granted if is_same_term and (now.candidate or now.leader) else frozenset()
         applied = log.last_change(min(now.applied, log.common_with(now.log)))
+        acknowledged = log.common_with(leader_log) if leader_log else 0
         self._actions.reached.add(state.term)
         server = Server(
             current_term=state.term,
@@ -149,9 +156,9 @@ class ObservedStep(ActionSequence):
             votes_granted=votes | own_vote,
             match_index=self._match_after(log),
             applied=applied,
-            configuration=log.change_at(applied) or now.configurations[0][1],
+            configuration=log.change_at(applied) or now.first_configuration,
             configurations=now.configurations[:1],
-            acknowledged=max(now.acknowledged, (state.term, log.common_with(leaders) if leaders else 0)),
+            acknowledged=max(now.acknowledged, TermIndex(state.term, acknowledged)),
             leader_commit=now.leader_commit,
             is_vote_kept=now.is_vote_kept and state.vote == now.voted_for,
         )

@@ -1,177 +1,227 @@
-"""The promises of Raft, checked from observed states and messages alone.
+"""The safety properties of Raft, checked from observed states and messages alone.
 
 They do not depend on the actions of the specification. So they also find harm after a step that no action explains.
+`raftspec.properties` has their names and meanings.
+
+A vote or an acknowledgement binds a server only once it is sent: until then no other server relies on it, and a crash
+may undo it.
 """
 
 from collections import OrderedDict
 from collections.abc import Iterable, Sequence
+from typing import NamedTuple
 
-from raftproof.conformance.trace.network import MAX_REMEMBERED, InconclusiveError
+from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.trace.network import MAX_REMEMBERED
 from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Refused
 from raftproof.refinement.log import Log
-from raftproof.refinement.server import Server
+from raftproof.refinement.server import Server, TermIndex
 from raftspec import properties
 
-NO_ENTRIES = (0, 0, Log())
+
+class Vote(NamedTuple):
+    """A vote that a server has sent."""
+
+    term: int
+    candidate: str
+
+
+class Acknowledged(NamedTuple):
+    """The entries that a server has acknowledged, and so must keep."""
+
+    term: int
+    """The latest term in which it has acknowledged entries."""
+    last: int
+    """The last index that it has acknowledged in this term. The leader of the term may count on these entries."""
+    log: Log
+    """Its log up to the last entry that it has acknowledged in any term, without entries that a leader has replaced."""
+
+
+class Leadership(NamedTuple):
+    """A term that a server has led, and its latest log as the leader of this term."""
+
+    term: int
+    log: Log
+
+
+class EntryId(NamedTuple):
+    """The index and the term of an entry. By Log Matching, they determine its content."""
+
+    at: int
+    term: int
+
+
+NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=Log())
 
 
 class SafetyProperties:
-    """Remembers what each server has shown and promised. Methods raise Refused if a promise is broken.
-
-    `_votes`: the latest term in which a server has sent a vote, and its candidate. `_acknowledged`: the latest term in
-    which it has acknowledged entries, the last index of them, and its log up to the last entry that it has ever
-    acknowledged. `_commits`: the term in which it last advanced its commit index, and that index. `_led`: the latest
-    term that it has led, and its log then. `_held`: the highest commit index that it has ever had; a restart may lower
-    the commit index, but must keep these entries. `_changes`: the members in the entry with an index and a term.
-    """
+    """Remembers the facts that a cluster has shown. Methods raise Refused if a step violates a property."""
 
     def __init__(self) -> None:
-        self._leaders: dict[int, str] = {}
+        # By server. Only the latest fact of each kind is kept, so that memory does not grow with the trace.
         self._logs: dict[str, Log] = {}
-        self._votes: dict[str, tuple[int, str]] = {}
-        self._acknowledged: dict[str, tuple[int, int, Log]] = {}
-        self._commits: dict[str, tuple[int, int]] = {}
-        self._led: dict[str, tuple[int, Log]] = {}
-        self._held: dict[str, int] = {}
+        self._votes: dict[str, Vote] = {}
+        self._acknowledged: dict[str, Acknowledged] = {}
+        self._leaderships: dict[str, Leadership] = {}
+        self._commits: dict[str, TermIndex] = {}
+        """The highest commit index, and the term in which the server first had it."""
+        self._must_keep: dict[str, int] = {}
+        """The entries up to this index were committed. A restart may lower the commit index, but must keep them."""
+
+        # Of the whole cluster
+        self._leaders: dict[int, str] = {}
+        """The leader of each term."""
         self._committed = Log()
-        self._changes: dict[tuple[int, int], msg.TraceConfiguration] = {}
-        self._data = OrderedDict[tuple[int, int], str]()
+        """The longest log that any server has committed."""
+        self._members: dict[EntryId, msg.TraceConfiguration] = {}
+        self._data = OrderedDict[EntryId, str]()
         self._highest_forgotten = 0
+        """The highest index whose data was dropped from `_data`."""
 
     def check(
-        self, n: str, before: Server, after: Server, sends: Sequence[msg.Message] = (), *, starts: bool = False
+        self, server: str, before: Server, after: Server, sends: Sequence[msg.Message] = (), *, starts: bool = False
     ) -> None:
         """Check a step of a server. `starts`: it has crashed and starts again."""
         for message in sends:
             if isinstance(message, msg.RequestVoteResponse) and message.granted:
-                self._check_vote(n, message.term, message.to)
+                self._check_vote(server, message.term, message.to)
             if isinstance(message, msg.RequestVote) and after.voted_for and message.term == after.current_term:
-                self._check_vote(n, message.term, after.voted_for)
+                self._check_vote(server, message.term, after.voted_for)
             if isinstance(message, msg.AppendEntries | msg.Heartbeat | msg.InstallSnapshot):
-                self._check_leader(n, message.term)
-        self._check_state(n, before, after, starts)
+                self._check_leader(server, message.term)
+        self._check_state(server, before, after, starts)
         for message in sends:
             if isinstance(message, msg.AppendEntriesResponse) and message.success:
-                self._check_acknowledgement(n, message.term, message.index, after.log)
+                self._check_acknowledgement(server, message.term, message.index, after.log)
 
-    def _check_state(self, n: str, before: Server, after: Server, starts: bool) -> None:
-        term, commit = after.current_term, after.commit_index
+    def _check_state(self, server: str, before: Server, after: Server, starts: bool) -> None:
+        term = after.current_term
+        commit = after.commit_index
         if term < before.current_term:
-            raise Refused(properties.TERMS_NEVER_GO_BACK.name, f"the term was {before.current_term}, but is {term}")
-        if n in self._votes and self._votes[n][0] == term:
-            self._check_vote(n, term, after.voted_for)
+            raise violation(properties.TERMS_NEVER_GO_BACK, f"the term was {before.current_term}, but is {term}")
+        if server in self._votes and self._votes[server].term == term:
+            self._check_vote(server, term, after.voted_for)
         if after.log is not before.log:
-            self._check_log(n, before, after, starts)
+            self._check_entries_kept(server, before, after, starts)
+            self._check_log_matching(server, after.log)
         if commit < before.commit_index and not starts:
-            raise Refused(
-                properties.COMMIT_INDEX_NEVER_GOES_BACK.name, f"it was {before.commit_index}, but is {commit}"
-            )
+            raise violation(properties.COMMIT_INDEX_NEVER_GOES_BACK, f"it was {before.commit_index}, but is {commit}")
         if after.leader:
-            self._check_leader(n, term)
+            self._check_leader(server, term)
             is_elected = self.log_of_leader(term) is None
-            self._led[n] = (term, after.log)
+            self._leaderships[server] = Leadership(term, after.log)
             if is_elected:
-                self._check_complete(n, self._commits)
+                self._check_complete(server, self._commits)
         if commit > before.commit_index:
-            self._check_committed(n, after, before.commit_index)
-            self._held[n] = max(commit, self._held.get(n, 0))
+            self._check_committed(server, after, before.commit_index)
+            self._must_keep[server] = max(commit, self._must_keep.get(server, 0))
 
-    def lose_unsynced(self, n: str) -> None:
+    def lose_unsynced(self, server: str) -> None:
         """Let a server restart from an earlier state, for traces in which a step need not be durable."""
-        self._held.pop(n, None)
+        self._must_keep.pop(server, None)
 
     def log_of_leader(self, term: int) -> Log | None:
         """Return the log of the leader of a term, None if it is unknown or has led a later term."""
-        led, log = self._led.get(self._leaders.get(term, ""), (0, None))
-        return log if led == term else None
+        leadership = self._leaderships.get(self._leaders.get(term, ""))
+        return leadership.log if leadership is not None and leadership.term == term else None
 
-    def _check_vote(self, n: str, term: int, candidate: str | None) -> None:
+    # Elections
+
+    def _check_vote(self, server: str, term: int, candidate: str | None) -> None:
         """Check that a server votes once in a term, and never forgets its vote."""
-        latest, known = self._votes.get(n, (term, candidate))
-        if term < latest:
-            raise Refused(properties.TERMS_NEVER_GO_BACK.name, f"it has voted in term {latest}, and now in term {term}")
-        if candidate is None or (term == latest and known != candidate):
-            reason = f"it has voted for {known} in term {term}, but now its vote is {candidate or 'none'}"
-            raise Refused(properties.ONE_VOTE_A_TERM.name, reason)
-        self._votes[n] = (term, candidate)
+        latest = self._votes.get(server)
+        if latest is not None and term < latest.term:
+            reason = f"it has voted in term {latest.term}, and now in term {term}"
+            raise violation(properties.TERMS_NEVER_GO_BACK, reason)
+        if latest is not None and term == latest.term and candidate != latest.candidate:
+            reason = f"it has voted for {latest.candidate} in term {term}, but now its vote is {candidate or 'none'}"
+            raise violation(properties.ONE_VOTE_A_TERM, reason)
+        if candidate is not None:
+            self._votes[server] = Vote(term, candidate)
 
-    def _check_leader(self, n: str, term: int) -> None:
-        other = self._leaders.setdefault(term, n)
-        if other != n:
-            raise Refused(properties.ELECTION_SAFETY.name, f"{other} and {n} both lead term {term}")
+    def _check_leader(self, server: str, term: int) -> None:
+        first = self._leaders.setdefault(term, server)
+        if first != server:
+            raise violation(properties.ELECTION_SAFETY, f"{first} and {server} both lead term {term}")
 
     # Logs
 
-    def _check_log(self, n: str, before: Server, after: Server, starts: bool) -> None:
-        """Check that a changed log keeps the promised entries, and matches the logs of the others."""
-        log, known = after.log, before.log
-        kept = log.common_with(known)
-        held = self._held.get(n, 0)
-        if kept < held:
-            raise Refused(properties.APPLIED_ENTRIES_STAY.name, f"the log was {known} and committed up to {held}")
-        if kept < known.last and before.leader and after.leader and before.current_term == after.current_term:
-            raise Refused(properties.LEADER_APPEND_ONLY.name, f"the leader's log was {known}, and is {log}")
-        term, index, acknowledged = self._acknowledged.get(n, NO_ENTRIES)
-        kept = log.common_with(acknowledged)
-        if kept < acknowledged.last:
-            if starts or (term == after.current_term and kept < index):
-                raise Refused(
-                    properties.ACKNOWLEDGED_ENTRIES_STAY.name,
-                    f"it has acknowledged {acknowledged}, but its log is {log}",
-                )
-            self._acknowledged[n] = (term, index, acknowledged.cut(kept))  # a later leader has replaced the others
+    def _check_entries_kept(self, server: str, before: Server, after: Server, starts: bool) -> None:
+        """Check that a changed log keeps the committed entries, the acknowledged ones, and all of a leader."""
+        log = after.log
+        kept = log.common_with(before.log)
+        committed = self._must_keep.get(server, 0)
+        if kept < committed:
+            reason = f"the log was {before.log} and committed up to {committed}"
+            raise violation(properties.APPLIED_ENTRIES_STAY, reason)
+        leads_on = before.leader and after.leader and before.current_term == after.current_term
+        if leads_on and kept < before.log.last:
+            raise violation(properties.LEADER_APPEND_ONLY, f"the leader's log was {before.log}, and is {log}")
+
+        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        kept = log.common_with(acknowledged.log)
+        if kept < acknowledged.log.last:
+            # Only a later leader may replace acknowledged entries: neither a crash, nor the leader that counts on them.
+            if starts or (acknowledged.term == after.current_term and kept < acknowledged.last):
+                reason = f"it has acknowledged {acknowledged.log}, but its log is {log}"
+                raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+            self._acknowledged[server] = acknowledged._replace(log=acknowledged.log.cut(kept))
+
+    def _check_log_matching(self, server: str, log: Log) -> None:
         for other, theirs in self._logs.items():
             index = log.match_after_difference(theirs)
-            if index and other != n:
+            if index and other != server:
                 reason = f"entry {index} is the same as that of {other}, but those before it are not"
-                raise Refused(properties.LOG_MATCHING.name, reason)
-        self._logs[n] = log
+                raise violation(properties.LOG_MATCHING, reason)
+        self._logs[server] = log
 
-    def _check_acknowledgement(self, n: str, term: int, index: int, log: Log) -> None:
+    def _check_acknowledgement(self, server: str, term: int, index: int, log: Log) -> None:
         """Check that a server has the entries that it acknowledges: those of the leader of this term."""
         theirs = self.log_of_leader(term) or log
         if index > log.last or (index <= theirs.last and log.term_at(index) != theirs.term_at(index)):
-            raise Refused(
-                properties.ACKNOWLEDGED_ENTRIES_STAY.name, f"it acknowledges entry {index}, but its log is {log}"
-            )
-        latest, known, acknowledged = self._acknowledged.get(n, NO_ENTRIES)
-        known = max(index, known) if latest == term else index
-        self._acknowledged[n] = (term, known, log.cut(max(index, acknowledged.last)))
+            reason = f"it acknowledges entry {index}, but its log is {log}"
+            raise violation(properties.ACKNOWLEDGED_ENTRIES_STAY, reason)
+        earlier = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        last = max(index, earlier.last) if earlier.term == term else index
+        self._acknowledged[server] = Acknowledged(term, last, log.cut(max(index, earlier.log.last)))
 
     # Committed entries
 
-    def _check_committed(self, n: str, after: Server, start: int) -> None:
-        known, log, commit = self._committed, after.log, after.commit_index
+    def _check_committed(self, server: str, after: Server, old_commit: int) -> None:
+        """Check the entries that a server has newly committed against those that any server has committed."""
+        log = after.log
+        commit = after.commit_index
         if commit > log.last:
-            raise Refused(
-                properties.STATE_MACHINE_SAFETY.name, f"entry {commit} is committed, but the log ends at {log.last}"
-            )
-        common = min(commit, known.last)
-        different = log.first_difference(known, start, common)
+            reason = f"entry {commit} is committed, but the log ends at {log.last}"
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        common = min(commit, self._committed.last)
+        different = log.first_difference(self._committed, old_commit, common)
         if different <= common:
-            raise Refused(
-                properties.STATE_MACHINE_SAFETY.name,
+            reason = (
                 f"the entry at {different} has term {log.term_at(different)}, but one of term "
-                f"{known.term_at(different)} was committed there",
+                f"{self._committed.term_at(different)} was committed there"
             )
-        if commit > known.last:
+            raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        if commit > self._committed.last:
             self._committed = log.cut(commit)
-        if commit > self._commits.get(n, (0, 0))[1]:
-            self._commits[n] = (after.current_term, commit)
-            for leader in self._led:
-                self._check_complete(leader, [n])
+        if server not in self._commits or commit > self._commits[server].index:
+            self._commits[server] = TermIndex(after.current_term, commit)
+            # A deposed leader can still commit after a later one was elected, so the known leaders are checked again.
+            for leader in self._leaderships:
+                self._check_complete(leader, [server])
 
     def _check_complete(self, leader: str, servers: Iterable[str]) -> None:
-        """Check that a leader has the entries that were known to be committed in earlier terms."""
-        led, log = self._led[leader]
+        """Check that a leader has the entries that these servers knew to be committed in earlier terms."""
+        led = self._leaderships[leader]
         for server in servers:
-            term, commit = self._commits[server]
-            if term < led and log.common_with(self._committed.cut(commit)) < commit:
+            commit = self._commits[server]
+            if commit.term < led.term and led.log.common_with(self._committed.cut(commit.index)) < commit.index:
                 reason = (
-                    f"{server} has committed {commit} entries in term {term}, but {leader} leads term {led} with {log}"
+                    f"{server} has committed {commit.index} entries in term {commit.term}, "
+                    f"but {leader} leads term {led.term} with {led.log}"
                 )
-                raise Refused(properties.LEADER_COMPLETENESS.name, reason)
+                raise violation(properties.LEADER_COMPLETENESS, reason)
 
     # The content of entries
 
@@ -181,35 +231,41 @@ class SafetyProperties:
         Raises Refused if one does not, InconclusiveError if its data may be forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
-            self._check_members(index, entry)
-            if entry.data is None:
-                continue
-            place = (index, entry.term)
-            if place not in self._data and index <= self._highest_forgotten:
-                raise InconclusiveError(
-                    f"entry {index} is unknown, or was forgotten after {MAX_REMEMBERED:,} other entries"
-                )
-            known = self._data.setdefault(place, entry.data)
-            if known != entry.data:
-                reason = f"entry {index} of term {entry.term} is {entry.data!r}, but was {known!r}"
-                raise Refused(properties.LOG_MATCHING.name, reason)
-            if len(self._data) > MAX_REMEMBERED:
-                (forgotten, _), _ = self._data.popitem(last=False)
-                self._highest_forgotten = max(self._highest_forgotten, forgotten)
+            entry_id = EntryId(index, entry.term)
+            self._check_members(entry_id, entry.configuration)
+            if entry.data is not None:
+                self._check_data(entry_id, entry.data)
 
-    def _check_members(self, index: int, entry: msg.TracedEntry) -> None:
-        place = (index, entry.term)
-        known = self._changes.get(place)
-        if known == entry.configuration:
+    def _check_data(self, entry: EntryId, data: str) -> None:
+        if entry not in self._data and entry.at <= self._highest_forgotten:
+            raise InconclusiveError(
+                f"entry {entry.at} is unknown, or was forgotten after {MAX_REMEMBERED:,} other entries"
+            )
+        known = self._data.setdefault(entry, data)
+        if known != data:
+            reason = f"entry {entry.at} of term {entry.term} is {data!r}, but was {known!r}"
+            raise violation(properties.LOG_MATCHING, reason)
+        if len(self._data) > MAX_REMEMBERED:
+            forgotten, _ = self._data.popitem(last=False)
+            self._highest_forgotten = max(self._highest_forgotten, forgotten.at)
+
+    def _check_members(self, entry: EntryId, members: msg.TraceConfiguration | None) -> None:
+        known = self._members.get(entry)
+        if known == members:
             return
         # Entries without members are too many to remember, but the logs have them.
         logs = (self._committed, *self._logs.values())
-        if known is not None or any(log.term_at(index) == entry.term for log in logs):
-            members = entry.configuration or "none"
-            reason = f"entry {index} of term {entry.term} has the members {members}, but had {known or 'none'}"
-            raise Refused(properties.LOG_MATCHING.name, reason)
-        assert entry.configuration is not None
-        self._changes[place] = entry.configuration
+        if known is not None or any(log.term_at(entry.at) == entry.term for log in logs):
+            reason = (
+                f"entry {entry.at} of term {entry.term} has the members {members or 'none'}, but had {known or 'none'}"
+            )
+            raise violation(properties.LOG_MATCHING, reason)
+        assert members is not None
+        self._members[entry] = members
+
+
+def violation(violated: properties.RaftProperty, reason: str) -> Refused:
+    return Refused(violated.name, reason)
 
 
 def check_installed(
@@ -224,4 +280,4 @@ def check_installed(
     committed = after.configuration_at(after.log.last_change(snapshot.index))
     if committed is not None and not members.has_voters_of(committed):
         reason = f"it installs the members {members} at {snapshot.index}, but {committed} were committed there"
-        raise Refused(properties.STATE_MACHINE_SAFETY.name, reason)
+        raise violation(properties.STATE_MACHINE_SAFETY, reason)

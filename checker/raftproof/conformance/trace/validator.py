@@ -1,19 +1,25 @@
-"""Judges traces in raftproof's own format.
+"""Judge traces in raftproof's own format, step by step.
 
-Every step should be a sequence of actions of the specification, and must not break a promise of Raft.
+Each step shows the whole state of one server after an event. So there is nothing to search for: the validator takes the
+actions of the specification that the step suggests, and compares their result with the reported state.
+
+A step can be wrong in two ways. If no actions explain it, it *differs* from the specification; many safe libraries do,
+so the judgement goes on from the reported state. If it violates a safety property, it is *rejected*.
 """
 
 from collections import Counter
 from collections.abc import Collection
 from dataclasses import replace as with_fields
 from functools import partial
-from typing import Any
+from typing import Any, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.conditions import allowed_conditions, condition_of
-from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork, InconclusiveError
+from raftproof.conformance.trace.formats import format_of
+from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.conformance.trace.observed import ObservedStep
 from raftproof.conformance.trace.properties import SafetyProperties, check_installed
 from raftproof.errors import FormatError, RaftproofError
@@ -21,12 +27,14 @@ from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
 from raftproof.model import Network
 from raftproof.refinement import steps as msg
-from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
+from raftproof.refinement.actions import Actions, Append, Refused
 from raftproof.refinement.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
 from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.server import Server
+from raftproof.refinement.sequence import ActionSequence
+from raftproof.refinement.server import AppliedConfiguration, Server
 
-HEADER, STEP = msgspec.json.Decoder(msg.TraceHeader), msgspec.json.Decoder(msg.TraceStep)
+HEADER = msgspec.json.Decoder(msg.TraceHeader)
+STEP = msgspec.json.Decoder(msg.TraceStep)
 
 NO_MEMBERS = msg.TraceConfiguration()
 
@@ -35,12 +43,20 @@ class MalformedStepError(RaftproofError):
     """Raised for a step that contradicts itself: an error of the recording, not of the implementation."""
 
 
-class TraceValidator:
-    """Judges the steps of a cluster one by one. `checked` counts them.
+class ReportedMatches(NamedTuple):
+    """The match indexes that a leader has last reported in a term. They must not go back in this term."""
 
-    A false condition does not end the judgement: the rest of the step is judged, and the next steps begin at the
-    reported state. `differences` has the false conditions by name. If `strict`, the first one that is not in `allow` is
-    rejected. Raises UsageError for an unknown name in `allow`.
+    term: int
+    by_server: dict[str, int]
+
+
+class TraceValidator:
+    """Judges the steps of a cluster one by one. The arguments are those of `judge_trace`.
+
+    Attributes:
+        checked: The number of steps that were judged and not rejected.
+        differences: The false conditions so far, by name.
+        assumptions: The conditions under which an accepted trace is safe.
     """
 
     unit = "steps"
@@ -55,31 +71,33 @@ class TraceValidator:
         strict: bool = False,
     ) -> None:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
+        network = network or header.network
         self.checked = 0
-        self._network = NETWORKS[network or header.network]()
-        # It tells a message that arrives too often or too late from one that was never sent.
-        self._all_sent = None if (network or header.network) is Network.DUPLICATING else DuplicatingNetwork()
+        self.differences: dict[str, Difference] = {}
+        self._network = NETWORKS[network]()
+        # A second network that never removes a message tells one that arrives too often or too late (harmless) from one
+        # that was never sent (unsafe).
+        self._all_sent = None if network is Network.DUPLICATING else DuplicatingNetwork()
         self.assumptions = (self._network.meaning, "the changes of a step are durable before its messages are sent")
-        when_appended = header.configuration_from == "appended"
-        self._actions = Actions(lambda change, _, members: change == members, when_appended)
+        self._actions = Actions(when_appended=header.configuration_from == "appended")
         self._servers: dict[str, Server] = {}
-        self._first = Server(configuration=members, configurations=((0, members),))
-        self._matches: dict[str, tuple[int, dict[str, int]]] = {}
+        self._initial = Server(configuration=members, configurations=(AppliedConfiguration(0, members),))
+        self._matches: dict[str, ReportedMatches] = {}
         self._properties = SafetyProperties()
-        self._taken: Counter[str] = Counter()
+        self._action_counts: Counter[str] = Counter()
         self._allowed = allowed_conditions(allow)
         self._is_strict = strict
-        self.differences: dict[str, Difference] = {}
         self._line = 0
         for server in (*header.servers, *header.learners):
             self._actions.add_server(server)
 
     @property
     def details(self) -> dict[str, Any]:
-        taken = ", ".join(f"{name} {count:,}" for name, count in sorted(self._taken.items()))
+        taken = ", ".join(f"{name} {count:,}" for name, count in sorted(self._action_counts.items()))
         return {"servers": len(self._servers), "actions": taken or "none"}
 
     def log_of(self, server: str) -> Log:
+        """Return the log of a server after its last judged step."""
         return self._servers[server].log if server in self._servers else Log()
 
     def members(self, server: str) -> frozenset[str]:
@@ -116,7 +134,7 @@ class TraceValidator:
         known = before.described() if before else {}
         return Rejection(where, str(step), refusal.action, refusal.reason, known, reported(step))
 
-    def _note(self, step: msg.TraceStep, refusal: Refused) -> None:
+    def _note_difference(self, step: msg.TraceStep, refusal: Refused) -> None:
         """Record a difference. Raises the refusal if it is not tolerated."""
         condition = condition_of(refusal)
         is_allowed = condition.name in self._allowed
@@ -128,12 +146,26 @@ class TraceValidator:
         self.differences[condition.name] = with_fields(known, count=known.count + 1)
 
     def _judge(self, step: msg.TraceStep, before: Server | None) -> None:
+        """Judge a step of a server; `before` is None for its first one. Raises Refused for a rejection."""
         self._require_fields(step, before)
         step = self._with_first_members(step)
-        known = before or self._first
+        sequence = self._explain(step, before)
+        known = before or self._initial
+        after = sequence.now
+        self._properties.check(step.server, known, after, step.sends, starts=step.event == "start")
+        if isinstance(step.message, msg.InstallSnapshot):
+            check_installed(step.message, known, after, step.state.configuration)
+        for message in step.sends:
+            self._send(message, after)
+        self._servers[step.server] = after
+        self._action_counts.update(sequence.taken)
+
+    def _explain(self, step: msg.TraceStep, before: Server | None) -> ObservedStep:
+        """Take the actions of a step, and note its differences from them. The sequence ends at the reported state."""
+        known = before or self._initial
         content = self._receive(step)
         log = self._log_after(known.log, step, content)
-        sequence = ObservedStep(self._actions, step, known, log, partial(self._note, step))
+        sequence = ObservedStep(self._actions, step, known, log, partial(self._note_difference, step))
         if step.event != "start":
             infer_actions(sequence, step, content, log)
         elif before is not None:
@@ -141,31 +173,32 @@ class TraceValidator:
         sequence.compare(self._properties.log_of_leader(step.state.term))
         if isinstance(content, Append):
             sequence.note_commit(content)
-        self._check_known(sequence, step)
-        for sent in step.sends:
-            check_sent(sequence, sent)
-        self._properties.check(step.server, known, sequence.now, step.sends, starts=step.event == "start")
-        if isinstance(step.message, msg.InstallSnapshot):
-            check_installed(step.message, known, sequence.now, step.state.configuration)
-        for sent in step.sends:
-            for network in filter(None, (self._network, self._all_sent)):
-                network.send((sent.sender, sent.to), without_id(sent), content_of(sent, sequence.now))
-            if isinstance(sent, msg.AppendEntries):
-                self._properties.check_entries(sent.prev_index, sent.entries)
-        self._servers[step.server] = sequence.now
-        self._taken.update(sequence.taken)
+        self._check_counts(sequence, step)
+        for message in step.sends:
+            check_sent(sequence, message)
+        return sequence
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return the step with the first members if a server that joins does not know any yet.
 
         In the specification, every server begins with the first members.
         """
-        first = self._first.configuration
+        first = self._initial.configuration
         if step.state.configuration != NO_MEMBERS or step.server in first.voters | first.learners:
             return step
         return replace(step, state=replace(step.state, configuration=first))
 
+    def _send(self, message: msg.Message, sender: Server) -> None:
+        link = (message.sender, message.to)
+        content = content_of(message, sender)
+        self._network.send(link, without_id(message), content)
+        if self._all_sent is not None:
+            self._all_sent.send(link, without_id(message), content)
+        if isinstance(message, msg.AppendEntries):
+            self._properties.check_entries(message.prev_index, message.entries)
+
     def _receive(self, step: msg.TraceStep) -> Content:
+        """Take the message of a step from the network, if it has one; return its content."""
         if step.message is None:
             return None
         message = without_id(step.message)
@@ -180,9 +213,11 @@ class TraceValidator:
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
         except Refused:
-            self._note(step, Refused("Network", "the sender has sent no such message", "never sent"))
-            return content_of(message, self._servers.get(message.sender, self._first))
-        self._note(step, Refused("Network", "the message has already arrived, or a later one has", "delivery"))
+            self._note_difference(step, Refused("Network", "the sender has sent no such message", "never sent"))
+            return content_of(message, self._servers.get(message.sender, self._initial))
+        self._note_difference(
+            step, Refused("Network", "the message has already arrived, or a later one has", "delivery")
+        )
         return content
 
     def _require_fields(self, step: msg.TraceStep, before: Server | None) -> None:
@@ -209,7 +244,9 @@ class TraceValidator:
         if change is None:
             if isinstance(step.message, msg.InstallSnapshot) and isinstance(content, Append):
                 sent = content.entries
-                return sent if step.state.commit >= sent.last >= log.first_difference(sent) else log
+                has_new_entries = log.first_difference(sent) <= sent.last
+                if has_new_entries and step.state.commit >= sent.last:
+                    return sent
             return log
         if change.keep > log.last:
             raise MalformedStepError(f"a step keeps {change.keep} entries of a log that ends at {log.last}")
@@ -217,23 +254,40 @@ class TraceValidator:
         entries = (LogEntry(entry.term, entry.configuration) for entry in change.entries)
         return log.cut(change.keep).followed_by(entries)
 
-    def _check_known(self, sequence: ActionSequence, step: msg.TraceStep) -> None:
+    def _check_counts(self, sequence: ActionSequence, step: msg.TraceStep) -> None:
         """Check the match indexes of a leader and the votes of a candidate."""
-        state, now = step.state, sequence.now
+        state = step.state
+        now = sequence.now
         if step.event == "start":
             self._matches.pop(step.server, None)
-        term, matched = self._matches.get(step.server, (0, {}))
-        matched = matched if term == now.current_term else {}
-        members = self._newest_configuration(now)  # a server that is removed and added again starts at 0
-        matched = {name: index for name, index in matched.items() if members.is_voter(name) or name in members.learners}
-        for refusal in unexplained_counts(sequence, state, matched):
-            self._note(step, refusal)
-            known = dict(now.match_index)
-            counted = {follower: max(index, known.get(follower, 0)) for follower, index in (state.match or {}).items()}
-            votes = now.votes_granted | (state.votes or frozenset())
-            sequence.now = replace(now, votes_granted=votes, match_index=tuple({**known, **counted}.items()))
+        earlier = self._earlier_matches(step.server, now)
+        for refusal in unexplained_counts(sequence, state, earlier):
+            self._note_difference(step, refusal)
+            sequence.now = with_reported_counts(now, state)
         if state.match is not None:
-            self._matches[step.server] = (now.current_term, {**matched, **state.match})
+            self._matches[step.server] = ReportedMatches(now.current_term, earlier | state.match)
+
+    def _earlier_matches(self, name: str, server: Server) -> dict[str, int]:
+        """Return the match indexes that a server has reported in its current term."""
+        matches = self._matches.get(name)
+        if matches is None or matches.term != server.current_term:
+            return {}
+        # A server that is removed and added again starts at 0, so its old index is dropped.
+        members = self._newest_configuration(server)
+        return {
+            follower: index
+            for follower, index in matches.by_server.items()
+            if members.is_voter(follower) or follower in members.learners
+        }
+
+
+def with_reported_counts(server: Server, state: msg.TraceState) -> Server:
+    """Return a server that also counts the reported votes and acknowledgements, although nobody has sent them."""
+    match_index = dict(server.match_index)
+    for follower, index in (state.match or {}).items():
+        match_index[follower] = max(index, match_index.get(follower, 0))
+    votes = server.votes_granted | (state.votes or frozenset())
+    return replace(server, votes_granted=votes, match_index=tuple(match_index.items()))
 
 
 def read_header(lines: Lines) -> msg.TraceHeader:
@@ -244,6 +298,8 @@ def read_header(lines: Lines) -> msg.TraceHeader:
     try:
         header = HEADER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
+        if format_of(text) == "etcd":
+            raise lines.error("this is a trace of etcd's raft: use --format etcd") from error
         raise lines.error(f"invalid header in format {msg.FORMAT}: {error}") from error
     if header.format != msg.FORMAT:
         raise lines.error(f"the format is {header.format!r}, expected {msg.FORMAT!r}")
@@ -260,8 +316,8 @@ def without_id(message: msg.Message) -> msg.Message:
 
 
 def reported(step: msg.TraceStep) -> dict[str, Any]:
-    state = step.state
-    known: dict[str, Any] = state.described()
+    """Return the state and the messages in a step, for the report."""
+    known = step.state.described()
     if step.log:
         known["log"] = f"{step.log.keep} kept, then terms {[entry.term for entry in step.log.entries]}"
     if step.sends:

@@ -6,11 +6,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.schedules import SavedSchedule
-from raftproof.conformance.trace.api import FormatName, judge_trace
+from raftproof.conformance.trace.api import judge_trace
 from raftproof.conformance.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
 from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
-from raftproof.conformance.trace.network import InconclusiveError
+from raftproof.conformance.trace.formats import FormatName
 from raftproof.conformance.trace.validator import STEP, TraceValidator, without_id
 from raftproof.errors import UsageError
 from raftproof.judgement import Rejection

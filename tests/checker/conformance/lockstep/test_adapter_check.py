@@ -9,9 +9,9 @@ import pytest
 from raftimpl import trace
 from raftimpl.core.types import DurableState
 from raftproof.cli.main import main
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.trace.network import InconclusiveError
 from tests.checker.conformance.lockstep.adapters import Ask, Changed, lying
 from tests.checker.conformance.lockstep.test_cli import PEER, lockstep
 

@@ -74,7 +74,9 @@ def test_the_other_format(format: str, tmp_path: Path, capsys: pytest.CaptureFix
     file = tmp_path / "trace"
     file.write_text("\n".join(GOOD[other]()), encoding="utf-8")
     assert main(["judge", "trace", str(file), "--format", format]) == 2
-    assert "line 1:" in capsys.readouterr().err
+    told = capsys.readouterr().err
+    assert "line 1:" in told
+    assert told.endswith("use --format etcd\n" if other == "etcd" else "leave out --format etcd\n")
 
 
 def test_what_cannot_be_read(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

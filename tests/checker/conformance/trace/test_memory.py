@@ -9,6 +9,7 @@ import pytest
 from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
 from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.lines import Lines
+from raftproof.model import Network
 from raftproof.refinement.log import Log
 from tests.checker.conformance.trace import steady
 
@@ -24,7 +25,7 @@ class OfFew(DuplicatingNetwork):
 
 def test_memory_does_not_grow_with_the_trace(monkeypatch: pytest.MonkeyPatch) -> None:
     """For a million events see benchmarks/traces.py: there the messages that are remembered take most of it."""
-    monkeypatch.setitem(NETWORKS, "any", OfFew)
+    monkeypatch.setitem(NETWORKS, Network.DUPLICATING, OfFew)
     judge, lines, trace = EtcdTraceValidator(), Lines("generated", io.BytesIO()), steady.lines()
     held = {}
     tracemalloc.start()

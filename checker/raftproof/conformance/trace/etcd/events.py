@@ -1,10 +1,11 @@
 """The events that etcd's raft records (state_trace.go in go.etcd.io/raft/v3, built with the tag with_tla)."""
 
 from collections.abc import Container
-from typing import Any, Literal
+from typing import Any, Literal, NamedTuple
 
 import msgspec
 
+from raftproof.conformance.trace.formats import format_of
 from raftproof.lines import Lines
 from raftproof.refinement.server import Server
 from raftproof.refinement.steps import Number, TraceConfiguration
@@ -12,8 +13,11 @@ from raftproof.refinement.steps import Number, TraceConfiguration
 NO_VOTE = "0"
 """The value of `vote` without a vote."""
 
-FOLLOWER, PRE_CANDIDATE = "StateFollower", "StatePreCandidate"
-INIT_STATE, BECOME_FOLLOWER, APPLY_CHANGE = "InitState", "BecomeFollower", "ApplyConfChange"
+FOLLOWER = "StateFollower"
+PRE_CANDIDATE = "StatePreCandidate"
+INIT_STATE = "InitState"
+BECOME_FOLLOWER = "BecomeFollower"
+APPLY_CHANGE = "ApplyConfChange"
 
 ROLES = {
     FOLLOWER: "follower",
@@ -47,8 +51,9 @@ class EtcdMessage(msgspec.Struct, frozen=True, rename={"source": "from", "log_te
     hint: Number
 
     def __str__(self) -> str:
-        fields = ("term", "index", "log_term", "entries", "commit", "reject", "hint")
-        reported = ", ".join(f"{name} {getattr(self, name)}" for name in fields if getattr(self, name))
+        values = msgspec.structs.asdict(self)
+        shown = ("term", "index", "log_term", "entries", "commit", "reject", "hint")
+        reported = ", ".join(f"{name} {values[name]}" for name in shown if values[name])
         return f"{self.type}({reported}) from {self.source} to {self.to}"
 
 
@@ -66,7 +71,7 @@ class Changes(msgspec.Struct, frozen=True):
     newconf: tuple[str, ...] = ()
 
 
-class Properties(msgspec.Struct, frozen=True):
+class EventProperties(msgspec.Struct, frozen=True):
     """Additional properties of an event. `match` is the match index that a leader has for itself."""
 
     cc: Changes = Changes()
@@ -74,17 +79,31 @@ class Properties(msgspec.Struct, frozen=True):
     next: Number | None = None
 
 
+class Mismatch(NamedTuple):
+    """A value in which an event differs from the known state of its server."""
+
+    name: str
+    known: Any
+    reported: Any
+
+
+COMPARED = ("term", "role", "vote", "last index", "commit index")
+
+
 class EtcdEvent(msgspec.Struct, frozen=True):
-    """An event of a server. `conf` has the voters and, in joint consensus, the outgoing voters."""
+    """An event of a server. The fields have etcd's names."""
 
     name: str
     nid: str
+    """The id of the server."""
     state: HardState
     role: str
     log: Number
+    """The last index of its log."""
     conf: tuple[tuple[str, ...], tuple[str, ...]]
+    """The voters and, in joint consensus, the outgoing voters."""
     msg: EtcdMessage | None = None
-    prop: Properties = Properties()
+    prop: EventProperties = EventProperties()
 
     def __str__(self) -> str:
         reported = f" {self.msg}" if self.msg else ""
@@ -95,16 +114,17 @@ class EtcdEvent(msgspec.Struct, frozen=True):
         voters, outgoing = self.conf
         return TraceConfiguration(frozenset(voters), frozenset(outgoing))
 
-    def difference(self, server: Server) -> tuple[str, Any, Any] | None:
-        """Return the first value of a server that differs from the reported one: its name and both values."""
-        state, members = self.state, server.configuration
+    def difference(self, server: Server) -> Mismatch | None:
+        """Return the first value of a server that differs from the reported one; the configuration comes last."""
+        state = self.state
+        members = server.configuration
         known = (server.current_term, server.role, server.voted_for or NO_VOTE, server.log.last, server.commit_index)
         reported = (state.term, ROLES[self.role], state.vote, self.log, state.commit)
         if known != reported:
-            names = ("term", "role", "vote", "last index", "commit index")
-            return next(triple for triple in zip(names, known, reported, strict=True) if triple[1] != triple[2])
+            compared = map(Mismatch, COMPARED, known, reported)
+            return next(value for value in compared if value.known != value.reported)
         if (members.voters, members.outgoing) != tuple(map(frozenset, self.conf)):
-            return "configuration", members, self.members
+            return Mismatch("configuration", members, self.members)
         return None
 
     def described(self) -> dict[str, Any]:
@@ -142,6 +162,8 @@ def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
     try:
         line = DECODER.decode(text)
     except (msgspec.DecodeError, RecursionError) as error:
+        if lines.number == 1 and format_of(text) == "raftproof":
+            raise lines.error("this is a trace in raftproof's own format: leave out --format etcd") from error
         raise lines.error(f"invalid event of etcd's raft: {error}") from error
     event = line.event
     if line.tag != "trace":

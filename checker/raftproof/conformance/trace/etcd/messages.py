@@ -1,17 +1,22 @@
 """The messages of etcd's raft: for each type, the action that sends it and the effect of receiving it."""
 
+from typing import NamedTuple
+
 from raftproof.conformance.trace.etcd.events import NO_VOTE, EtcdMessage
 from raftproof.conformance.trace.etcd.node import PendingMessage
-from raftproof.refinement.actions import ActionSequence, Append, Refused
+from raftproof.refinement.actions import Append, Fact, Refused
+from raftproof.refinement.sequence import ActionSequence
 
 
 def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:
     """Send a request; return its entries if it has any."""
-    log, term, index = sequence.now.log, message.term, message.index
+    log = sequence.now.log
+    term = message.term
+    index = message.index
     match message.type:
         case "MsgVote":
             sequence.take("RequestVote")
-            if ("request_vote", (sequence.n, term, index, message.log_term)) not in sequence.sent_facts:
+            if Fact("request_vote", (sequence.n, term, index, message.log_term)) not in sequence.sent_facts:
                 raise Refused("RequestVote", f"the sender's log ends at {log.last} in term {log.term_at(log.last)}")
             return None
         case "MsgHeartbeat":
@@ -44,9 +49,11 @@ def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMess
 
 
 def acknowledge(sequence: ActionSequence, message: EtcdMessage, pending: PendingMessage) -> PendingMessage | None:
+    """Send MsgAppResp, which accepts or rejects the pending entries; return the message if it is still pending."""
     if pending.append is None or (not message.reject and message.index == 0):
         return pending
-    append, index = pending.contents(sequence.now.log), message.index
+    append = pending.contents(sequence.now.log)
+    index = message.index
     if message.reject:
         if index != append.entries.start:
             raise Refused("RefuseAppendEntries", f"it rejects index {index}, not {append.entries.start}")
@@ -65,16 +72,23 @@ ANSWERED_BY = {
 }
 """The requests of each type of response."""
 
-FIELDS: dict[str, tuple[str, tuple[str, ...]]] = {
-    "MsgVote": ("RequestVote", ("index", "log_term")),
-    "MsgVoteResp": ("HandleRequestVote", ("reject",)),
-    "MsgApp": ("AppendEntries", ("entries", "log_term", "index", "commit")),
-    "MsgHeartbeat": ("AppendEntries", ("commit",)),
-    "MsgSnap": ("AppendEntries", ("entries",)),
-    "MsgAppResp": ("HandleAppendEntries", ("index", "reject")),
-    "MsgHeartbeatResp": ("HandleAppendEntries", ()),
+
+class MessageType(NamedTuple):
+    """The action that sends a type of message, and the fields that the message uses."""
+
+    action: str
+    fields: tuple[str, ...]
+
+
+MESSAGE_TYPES = {
+    "MsgVote": MessageType("RequestVote", ("index", "log_term")),
+    "MsgVoteResp": MessageType("HandleRequestVote", ("reject",)),
+    "MsgApp": MessageType("AppendEntries", ("entries", "log_term", "index", "commit")),
+    "MsgHeartbeat": MessageType("AppendEntries", ("commit",)),
+    "MsgSnap": MessageType("AppendEntries", ("entries",)),
+    "MsgAppResp": MessageType("HandleAppendEntries", ("index", "reject")),
+    "MsgHeartbeatResp": MessageType("HandleAppendEntries", ()),
 }
-"""The action that sends each type of message, and the fields that the message uses."""
 
 
 def require_fields(message: EtcdMessage, commit: int) -> None:
@@ -82,7 +96,7 @@ def require_fields(message: EtcdMessage, commit: int) -> None:
 
     A rejection may tell the leader where to continue.
     """
-    action, used = FIELDS[message.type]
+    action, used = MESSAGE_TYPES[message.type]
     if message.reject:
         used = (*used, "log_term", "hint")
     if message.type == "MsgAppResp" and message.commit == commit:

@@ -1,26 +1,34 @@
 """A server in a trace of etcd's raft, with all states that it may be in.
 
-A trace does not show when a received message is handled; only later events do. So a server may be in one of several
-states, the alternatives, and every event excludes those that do not match it.
+Two things are not in the trace, so every possibility is kept until a later event excludes it:
+
+- When a received message is handled. So the server may be in one of several states, its *alternatives*.
+- When the disk is written. So after a crash, the server may restart from any of its recent states, its *versions*. A
+  version is known to be durable once another server has received a vote or an acknowledgement that depends on it.
 """
 
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
-from typing import Any, NamedTuple, TypeVar
+from enum import Enum, auto
+from typing import NamedTuple, TypeVar
 
 import msgspec
 from msgspec.structs import replace
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
-from raftproof.conformance.trace.network import InconclusiveError
-from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
+from raftproof.refinement.actions import Actions, Append, Refused
 from raftproof.refinement.log import Log
+from raftproof.refinement.sequence import ActionSequence
 from raftproof.refinement.server import Server
 
 T = TypeVar("T")
 
 MAX_ALTERNATIVES = 64
+"""With more possible states of a server, the answer is inconclusive."""
+
 MAX_VERSIONS = 10_000
+"""With more versions, the older half is forgotten."""
 
 
 class PendingMessage(NamedTuple):
@@ -48,85 +56,134 @@ class PendingMessage(NamedTuple):
         return self.append.without_known_entries(log) if self.message.type == "MsgSnap" else self.append
 
 
+class LostEvents(NamedTuple):
+    """The events of a server whose effects a crash has undone: those with the numbers `after` + 1 to `until`."""
+
+    after: int
+    until: int
+
+
 class Alternative(NamedTuple):
-    """A possible state of a server. `lost` has the ranges of versions that crashes have removed: after, up to."""
+    """A possible state of a server."""
 
     server: Server
     pending: PendingMessage | None = None
-    lost: tuple[tuple[int, int], ...] = ()
+    lost: tuple[LostEvents, ...] = ()
+    """One item for each crash. No message that confirms the state after a lost event may ever arrive."""
 
     def has_lost(self, number: int) -> bool:
-        """Return whether a crash has removed a version of the state."""
-        return any(after < number <= until for after, until in self.lost)
+        """Return whether a crash has undone the event with this number."""
+        return any(lost.after < number <= lost.until for lost in self.lost)
+
+
+class Version(NamedTuple):
+    """A possible content of the disk: the alternatives from an event on, up to the next change of durable state."""
+
+    number: int
+    alternatives: tuple[Alternative, ...]
+
+
+class StartPhase(Enum):
+    """How far a server has come since its start. The first events only show how it loads its state."""
+
+    NEW = auto()
+    """It has started with an empty disk, and has not become a follower yet."""
+    FRESH = auto()
+    """It is a follower with an empty log. Its next event shows whether it is bootstrapped."""
+    BOOTSTRAP = auto()
+    """It gets its first members, one in each event."""
+    RESTARTING = auto()
+    """It has started after a crash, and has not shown its term and vote yet."""
+    RUNNING = auto()
+
+
+class DiskContent(NamedTuple):
+    """The state that must be on disk before a server confirms it. The commit index need not be."""
+
+    term: int
+    vote: str | None
+    log: Log
+
+
+INITIAL = Alternative(Server())
 
 
 class EtcdServer(msgspec.Struct):
-    """A server.
-
-    `versions` are the possible states of its disk: each entry has the number of an event and the alternatives from then
-    on. The first entry is known to be durable. `proposed` and `changes` will be appended next. `restored` has the
-    voters after a restart, once an event has shown them. `is_pre_candidate` is true for a pre-candidate. `last_certain`
-    is the latest certain state; the properties of Raft were checked for it.
-    """
+    """Everything that is known about a server."""
 
     name: str
     actions: Actions
-    alternatives: list[Alternative] = msgspec.field(default_factory=lambda: [Alternative(Server())])
-    phase: str = "new"
-    number: int = 0
-    versions: list[tuple[int, tuple[Alternative, ...]]] = msgspec.field(
-        default_factory=lambda: [(0, (Alternative(Server()),))]
-    )
-    has_forgotten: bool = False
-    proposed: int = 0
-    changes: tuple[tuple[SingleChange, ...], ...] = ()
-    restarts: int = 0
-    bootstrapped: tuple[str, ...] = ()
+    alternatives: list[Alternative] = msgspec.field(default_factory=lambda: [INITIAL])
     last_certain: Server = Server()
+    """The latest state without an alternative. The safety properties were checked for it."""
+    phase: StartPhase = StartPhase.NEW
     is_pre_candidate: bool = False
+    number: int = 0
+    """The number of its latest event."""
+    restarts: int = 0
+
+    versions: list[Version] = msgspec.field(default_factory=lambda: [Version(0, (INITIAL,))])
+    """The possible contents of its disk, the oldest first. The disk is at least as new as the first one."""
+    has_forgotten: bool = False
+    """Whether old versions were dropped to save memory."""
+
+    proposed: int = 0
+    """The number of proposed client entries that it will append next."""
+    changes: tuple[tuple[SingleChange, ...], ...] = ()
+    """The proposed membership changes that it will append next."""
+    bootstrapped: tuple[str, ...] = ()
+    """The first members that it has got so far."""
     restored: frozenset[str] | None = None
+    """The voters after a restart, once an event has shown them."""
 
     def record(self, alternatives: list[Alternative]) -> None:
+        """Record the alternatives after an event; they are a new version if their durable state is new."""
         if len(alternatives) > MAX_ALTERNATIVES:
             raise InconclusiveError(f"server {self.name} may be in more than {MAX_ALTERNATIVES} states")
         self.alternatives = alternatives
         self.number += 1
-        if self.phase == "bootstrap":
+        if self.phase is StartPhase.BOOTSTRAP:
             return  # only the complete set of first members is ever written to disk
         number, latest = self.versions[-1]
         if len(alternatives) == len(latest) == 1 and alternatives[0].server is latest[0].server:
             return
         possible = distinct(alternative._replace(pending=None) for alternative in alternatives)
-        if all(any(durable(one.server) == durable(other.server) for other in latest) for one in possible):
-            self.versions[-1] = (number, possible)
+        known = [durable(one.server) for one in latest]
+        if all(durable(one.server) in known for one in possible):
+            self.versions[-1] = Version(number, possible)
         else:
-            self.versions.append((self.number, possible))
+            self.versions.append(Version(self.number, possible))
         if len(self.versions) > MAX_VERSIONS:
             del self.versions[: MAX_VERSIONS // 2]
             self.has_forgotten = True
 
     def on_disk(self, last: int) -> list[Alternative]:
-        """Return the possible states of the disk with a log up to `last`, with the versions lost in the crash."""
-        untils = [number - 1 for number, _ in self.versions[1:]] + [self.number]
-        return [
-            one._replace(lost=(*one.lost, (until, self.number)))
-            for until, (_, possible) in zip(untils, self.versions, strict=True)
-            for one in possible
-            if one.server.log.last == last
-        ]
+        """Return the possible states of the disk with a log up to `last`, each with the events lost in the crash."""
+        ends = [version.number - 1 for version in self.versions[1:]] + [self.number]
+        found: list[Alternative] = []
+        for version, end in zip(self.versions, ends, strict=True):
+            lost = LostEvents(after=end, until=self.number)
+            found += [
+                one._replace(lost=(*one.lost, lost)) for one in version.alternatives if one.server.log.last == last
+            ]
+        return found
 
     def keep_only(self, remaining: list[Alternative]) -> None:
         """Keep only some alternatives, and the earlier versions that can lead to them."""
         self.alternatives = remaining
-        if self.phase == "restarting":
+        if self.phase is StartPhase.RESTARTING:
             return  # the earlier versions are dropped at the end of the restart
         losses = {one.lost for one in remaining}
-        kept = [(number, tuple(one for one in possible if one.lost in losses)) for number, possible in self.versions]
-        self.versions = [version for version in kept if version[1]]
+        versions = []
+        for version in self.versions:
+            kept = tuple(one for one in version.alternatives if one.lost in losses)
+            if kept:
+                versions.append(Version(version.number, kept))
+        self.versions = versions
 
     def mark_durable(self, number: int) -> None:
-        """Conclude that a version is durable, because another server has received a message that confirms it."""
-        while len(self.versions) > 1 and self.versions[1][0] <= number:
+        """Conclude that the state after an event is durable: another server has received a message that confirms it."""
+        while len(self.versions) > 1 and self.versions[1].number <= number:
             del self.versions[0]
 
     def sequence(self, alternative: Alternative) -> ActionSequence:
@@ -142,7 +199,7 @@ class EtcdServer(msgspec.Struct):
             for stage in self.handling_stages(alternative, may_follow=event.name == BECOME_FOLLOWER):
                 for one in (stage, *as_pre_candidate(stage, event)):
                     difference = event.difference(one.server)
-                    if difference is None or difference[0] == "configuration":
+                    if difference is None or difference.name == "configuration":
                         found.append(one)
         if not found:
             raise self._mismatch(event)
@@ -162,7 +219,8 @@ class EtcdServer(msgspec.Struct):
         yield alternative
         if alternative.pending is None:
             return
-        sequence, (message, append) = self.sequence(alternative), alternative.pending
+        sequence = self.sequence(alternative)
+        message, append = alternative.pending
         with suppress(Refused):
             if may_follow and message.term > sequence.now.current_term:
                 sequence.take("UpdateTerm", t=message.term)
@@ -196,7 +254,8 @@ class EtcdServer(msgspec.Struct):
 
     def _mismatch(self, event: EtcdEvent) -> Refused:
         """Return why no alternative matches: the impossible action, or the difference."""
-        first, sequence = self.alternatives[0], self.sequence(self.alternatives[0])
+        first = self.alternatives[0]
+        sequence = self.sequence(self.alternatives[0])
         difference = event.difference(first.server)
         assert difference is not None
         try:
@@ -222,9 +281,8 @@ def distinct(values: Iterable[T]) -> tuple[T, ...]:
     return tuple(found)
 
 
-def durable(server: Server) -> tuple[Any, ...]:
-    """Return the state that must be durable before the server confirms it. The commit index need not be."""
-    return server.current_term, server.voted_for, server.log
+def durable(server: Server) -> DiskContent:
+    return DiskContent(server.current_term, server.voted_for, server.log)
 
 
 def as_pre_candidate(alternative: Alternative, event: EtcdEvent) -> Iterator[Alternative]:

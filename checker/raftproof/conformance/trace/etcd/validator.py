@@ -1,18 +1,23 @@
-"""Judges the traces of etcd's raft library, event by event.
+"""Judge the traces of etcd's raft library, event by event.
 
 These traces omit some state, which is inferred: the terms of entries from the leaders that append them, the contents of
 messages from the sender's log, the durable state from the restart after a crash. While several states are possible, all
 are kept until an event excludes them: see `raftproof.conformance.trace.etcd.node`.
+
+Each kind of event has a handler, which returns the alternatives of the server after the event, or raises Refused if
+none is left. Unlike our own format, an event does not show the whole state, so the judgement cannot continue from it:
+the first difference from the specification is a rejection.
 """
 
 from collections import Counter
 from collections.abc import Callable
-from itertools import combinations, product
+from itertools import combinations
 from typing import Any
 
 import msgspec
 from msgspec.structs import replace
 
+from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.etcd.events import (
     APPLY_CHANGE,
     BECOME_FOLLOWER,
@@ -22,21 +27,29 @@ from raftproof.conformance.trace.etcd.events import (
     PRE_CANDIDATE,
     EtcdEvent,
     EtcdMessage,
-    SingleChange,
     read_event,
 )
+from raftproof.conformance.trace.etcd.membership import Configurations, leads_to
 from raftproof.conformance.trace.etcd.messages import ANSWERED_BY, require_fields, respond, send_request
-from raftproof.conformance.trace.etcd.node import Alternative, EtcdServer, PendingMessage, apply_to_each, require_match
-from raftproof.conformance.trace.network import NETWORKS, InconclusiveError
+from raftproof.conformance.trace.etcd.node import (
+    Alternative,
+    EtcdServer,
+    PendingMessage,
+    StartPhase,
+    Version,
+    apply_to_each,
+    require_match,
+)
+from raftproof.conformance.trace.network import NETWORKS
 from raftproof.conformance.trace.properties import SafetyProperties
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.refinement.actions import Actions, ActionSequence, Append, Refused
+from raftproof.refinement.actions import Actions, Append, Refused
 from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.server import Server
+from raftproof.refinement.sequence import ActionSequence
+from raftproof.refinement.server import AppliedConfiguration, Server
 from raftproof.refinement.steps import TraceConfiguration
-from raftspec import properties
 
 STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
 COMPLETE = "the trace has every event that etcd's raft can record; an id always belongs to the same server"
@@ -45,13 +58,14 @@ NEEDS_DISK = ("MsgAppResp", "MsgVoteResp")
 """Messages that leave only after the state that they confirm is durable (raft.go, send)."""
 
 MAX_ORDERS = 32
+"""With more possible orders of the entries that a leader appends at once, the answer is inconclusive."""
 
-PHASES = {
-    "new": (APPLY_CHANGE, BECOME_FOLLOWER),
-    "bootstrap": (APPLY_CHANGE,),
-    "restarting": (APPLY_CHANGE, BECOME_FOLLOWER),
+EVENTS_WHILE_STARTING = {
+    StartPhase.NEW: (APPLY_CHANGE, BECOME_FOLLOWER),
+    StartPhase.BOOTSTRAP: (APPLY_CHANGE,),
+    StartPhase.RESTARTING: (APPLY_CHANGE, BECOME_FOLLOWER),
 }
-"""Events that may follow the start of a server. Then it is "fresh" until its next event, then "running"."""
+"""The only events that a server may have while it starts."""
 
 
 WHILE_PROPOSED = ("ChangeConf", "Replicate", "SendAppendEntriesResponse")
@@ -59,24 +73,13 @@ WHILE_PROPOSED = ("ChangeConf", "Replicate", "SendAppendEntriesResponse")
 
 
 class SentContents(msgspec.Struct):
-    """The contents of a message. `numbers`: the sender's versions that it confirms to be durable, if any."""
+    """The facts about a sent message that its event does not show."""
 
     append: Append | None
     numbers: list[int]
+    """The sender's events that sent it. If a vote or an acknowledgement arrives, one of them was durable."""
     restarts: int
-
-
-def leads_to(changes: tuple[SingleChange, ...], one: TraceConfiguration, other: TraceConfiguration) -> bool:
-    """Return whether a membership change may lead to a configuration: directly, or by joint consensus."""
-    if not one.may_lead_to(other):
-        return False
-    if not changes:  # the end of joint consensus
-        return bool(one.outgoing) and other == TraceConfiguration(one.voters)
-    voters = one.voters
-    for change in changes:  # learners do not vote
-        voters = voters | {change.nid} if change.action == "AddNewServer" else voters - {change.nid}
-    is_simple = len(changes) == 1 and other == TraceConfiguration(voters)
-    return not one.outgoing and (is_simple or other == TraceConfiguration(voters, one.voters))
+    """The number of the sender's restarts before the last of these events."""
 
 
 class EtcdTraceValidator:
@@ -88,14 +91,14 @@ class EtcdTraceValidator:
     def __init__(self, network: Network = Network.DUPLICATING) -> None:
         self._network = NETWORKS[network]()
         self.assumptions = (self._network.meaning, STORAGE, COMPLETE)
-        self._actions, self._properties = Actions(leads_to), SafetyProperties()
+        self._actions = Actions(leads_to)
+        self._properties = SafetyProperties()
         self._nodes: dict[str, EtcdServer] = {}
-        self._bootstrap: list[str] = []
+        self._configurations = Configurations()
         self._has_first_election = False
-        self._in_force: dict[int, TraceConfiguration] = {}
         self._kinds: Counter[str] = Counter()
         self.checked = 0
-        self.differences: dict[str, Difference] = {}
+        self.differences: dict[str, Difference] = {}  # always empty: a difference is a rejection
 
     def log_of(self, server: str) -> Log:
         """Return the log of a server; the first one, if the trace allows several."""
@@ -130,23 +133,28 @@ class EtcdTraceValidator:
             raise InconclusiveError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
         if node is None:
             raise Refused("Restart", f"the first event of a server must be {INIT_STATE}")
-        if event.name not in PHASES.get(node.phase, HANDLERS):
-            raise Refused("Restart", f"after its start, {' or '.join(PHASES[node.phase])} must come first")
+        if node.phase in EVENTS_WHILE_STARTING and event.name not in EVENTS_WHILE_STARTING[node.phase]:
+            raise Refused(
+                "Restart", f"after its start, {' or '.join(EVENTS_WHILE_STARTING[node.phase])} must come first"
+            )
         self._note_role(event, node)
-        if node.phase == "fresh" and event.name != BECOME_FOLLOWER:
-            node.phase = "running"
+        if node.phase is StartPhase.FRESH and event.name != BECOME_FOLLOWER:
+            node.phase = StartPhase.RUNNING
         if event.name not in WHILE_PROPOSED:
             node.changes = ()  # the library has rejected them because its log would become too large
         alternatives = HANDLERS[event.name](self, event, node)
-        if len(alternatives) == 1 and node.phase != "restarting":  # else the state is that before the crash
+        if (
+            len(alternatives) == 1 and node.phase is not StartPhase.RESTARTING
+        ):  # else the state is that before the crash
             self._properties.check(node.name, node.last_certain, alternatives[0].server)
             node.last_certain = alternatives[0].server
-            self._note_in_force(node.last_certain)
+            self._configurations.note_in_force(node.last_certain)
         node.record(alternatives)
 
     def _note_role(self, event: EtcdEvent, node: EtcdServer) -> None:
         """Track pre-candidates, which are followers in the specification. Only the end of a pre-vote is an event."""
-        was_pre_candidate, node.is_pre_candidate = node.is_pre_candidate, event.role == PRE_CANDIDATE
+        was_pre_candidate = node.is_pre_candidate
+        node.is_pre_candidate = event.role == PRE_CANDIDATE
         is_voter = any(one.server.configuration.is_voter(node.name) for one in node.alternatives)
         if node.is_pre_candidate and not was_pre_candidate and not is_voter:
             raise Refused("RequestPreVote", "it is a pre-candidate but not a voter")
@@ -158,7 +166,7 @@ class EtcdTraceValidator:
     def _init(self, event: EtcdEvent, node: EtcdServer | None) -> None:
         """Start a server. The event only shows the last index on its disk."""
         self._actions.add_server(event.nid)
-        if (event.state.term, event.state.vote, event.role, event.conf) != (0, NO_VOTE, FOLLOWER, ((), ())):
+        if event.state.term or event.state.vote != NO_VOTE or event.role != FOLLOWER or any(event.conf):
             raise Refused("Restart", "it has a state before it has read its disk")
         if event.state.commit > event.log:
             raise Refused("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
@@ -171,46 +179,53 @@ class EtcdTraceValidator:
         if not on_disk and node.has_forgotten:
             raise InconclusiveError(f"server {event.nid} restarts from a state that is too old to be remembered")
         if not on_disk:
-            ends = sorted({one.server.log.last for _, possible in node.versions for one in possible})
+            ends = sorted({one.server.log.last for version in node.versions for one in version.alternatives})
             known = ", ".join(map(str, ends[:5])) + (", ..." if len(ends) > 5 else "")
             raise Refused("Restart", f"its log ends at {event.log}; the log on its disk may end at {known}")
         node.alternatives = on_disk
         self._properties.lose_unsynced(node.name)
         has_run = any(one.server != Server() for one in on_disk)
-        node.phase, node.restarts = "restarting" if has_run else "new", node.restarts + 1
-        node.last_certain, node.is_pre_candidate, node.restored = Server(), False, None
-        node.proposed, node.changes, node.bootstrapped = 0, (), ()
+        node.phase = StartPhase.RESTARTING if has_run else StartPhase.NEW
+        node.restarts = node.restarts + 1
+        node.last_certain = Server()
+        node.is_pre_candidate = False
+        node.restored = None
+        node.proposed = 0
+        node.changes = ()
+        node.bootstrapped = ()
 
     def _restarted(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """End a restart. The server may begin with any configuration that it has applied before."""
 
-        def after(chosen: tuple[Alternative, tuple[int, TraceConfiguration]]) -> Alternative:
-            alternative, (index, members) = chosen
+        def after(chosen: tuple[Alternative, AppliedConfiguration]) -> Alternative:
+            alternative, start = chosen
             sequence = node.sequence(alternative)
-            sequence.restart(event.state.commit, index, members)
+            sequence.restart(event.state.commit, start.index, start.members)
             now = require_match(sequence, event, alternative)
-            if node.restored not in (None, members.voters):
+            if node.restored not in (None, start.members.voters):
                 raise Refused("Restart", f"it restarts with configuration {event.conf}, which was never in force there")
             return now
 
         possible = ((one, past) for one in node.alternatives for past in dict.fromkeys(one.server.configurations))
         found = list(dict.fromkeys(apply_to_each(possible, after)))
-        node.phase, node.versions = "running", [(node.number, tuple(found))]
+        node.phase = StartPhase.RUNNING
+        node.versions = [Version(node.number, tuple(found))]
         return found
 
     def _become_follower(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """Become a follower: at the start, at the bootstrap, after a newer term, or by stepping down."""
-        if node.phase == "restarting":
+        if node.phase is StartPhase.RESTARTING:
             return self._restarted(event, node)
-        if node.phase == "new":
-            node.phase = "fresh"
+        if node.phase is StartPhase.NEW:
+            node.phase = StartPhase.FRESH
             return node.after(event)
-        is_new = node.phase == "fresh" and node.alternatives[0].server.configuration == TraceConfiguration()
+        is_new = node.phase is StartPhase.FRESH and node.alternatives[0].server.configuration == TraceConfiguration()
         if is_new and event.state.term == 1 and not self._has_first_election:  # no election can have led to term 1
-            node.phase = "bootstrap"
+            node.phase = StartPhase.BOOTSTRAP
             self._actions.reached.add(1)
             node.alternatives = [one._replace(server=replace(one.server, current_term=1)) for one in node.alternatives]
             return node.after(event)
-        node.phase = "running"
+        node.phase = StartPhase.RUNNING
 
         def follow(sequence: ActionSequence) -> None:
             """Become a follower for a reason that is not in the trace: an unrecorded message, or a lost quorum."""
@@ -239,6 +254,8 @@ class EtcdTraceValidator:
     # Replication
 
     def _commit(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
+        """Advance the commit index. That of a follower follows from its pending message."""
+
         def after(alternative: Alternative) -> Alternative:
             sequence = node.sequence(alternative)
             if sequence.now.leader and event.state.commit > sequence.now.commit_index:
@@ -250,7 +267,8 @@ class EtcdTraceValidator:
 
     def _propose(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """Propose an entry or a membership change, which a leader will append next."""
-        found, changes = node.matching(event), event.prop.cc.changes
+        found = node.matching(event)
+        changes = event.prop.cc.changes
         if not all(alternative.server.leader for alternative in found):
             raise Refused("ChangeConfiguration" if changes else "ClientRequest", 'the condition "it leads" is false')
         if changes:
@@ -279,7 +297,8 @@ class EtcdTraceValidator:
             for entries in self._orders(node, one.server, event.log - one.server.log.last)
         )
         found = apply_to_each(possible, after)
-        node.proposed, node.changes = 0, ()
+        node.proposed = 0
+        node.changes = ()
         return found
 
     def _orders(self, node: EtcdServer, server: Server, grown: int) -> list[list[LogEntry]]:
@@ -305,89 +324,7 @@ class EtcdTraceValidator:
     # Membership
 
     def _apply_change(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
-        """Put a configuration in force: the event shows the state before, and the voters after."""
-        new = frozenset(event.prop.cc.newconf)
-        if node.phase == "restarting":
-            node.restored = new
-            return node.alternatives
-        if node.phase == "new":
-            found, members = node.after(event), TraceConfiguration(new)
-            if new:
-                self._require_first(members)
-            first = {"configuration": members, "configurations": ((0, members),)}
-            return [one._replace(server=replace(one.server, **first)) for one in found]
-        if node.phase == "bootstrap":
-            return [self._bootstrap_member(event, node)]
-        snapshots = [a.pending for a in node.alternatives if a.pending and a.pending.message.type == "MsgSnap"]
-        is_restored = bool(snapshots) and not any(event.conf)
-        found = node.matching(event, with_configuration=not is_restored)
-        if is_restored:
-            return apply_to_each(
-                found, lambda one: one._replace(server=self._of_snapshot(one.server, new), pending=snapshots[0])
-            )
-
-        def after(chosen: tuple[Alternative, TraceConfiguration]) -> Alternative:
-            alternative, members = chosen
-            sequence = node.sequence(alternative)
-            if not sequence.next_change():
-                raise Refused("Apply", f"no change in its log leads to {members}")
-            sequence.apply_change(sequence.next_change(), members)
-            return alternative._replace(server=sequence.now)
-
-        joint = (TraceConfiguration(new, one.server.configuration.voters) for one in found)
-        return apply_to_each(product(found, dict.fromkeys((TraceConfiguration(new), *joint))), after)
-
-    def _require_first(self, members: TraceConfiguration) -> None:
-        """Raise Refused if other servers began with other members."""
-        if self._in_force.setdefault(0, members) != members:
-            raise Refused("Bootstrap", f"its first members are {members}, but others began with {self._in_force[0]}")
-
-    def _bootstrap_member(self, event: EtcdEvent, node: EtcdServer) -> Alternative:
-        """Bootstrap a server with a log that adds its first members: one committed entry for each, in term 1."""
-        new, old = frozenset(event.prop.cc.newconf), frozenset(node.bootstrapped)
-        added = new - old
-        count, position = event.log, len(node.bootstrapped)
-        shown = (event.state.term, event.state.vote, event.state.commit, event.role, *map(set, event.conf))
-        if shown != (1, NO_VOTE, count, FOLLOWER, old, set()) or len(added) != 1 or not old < new or position >= count:
-            raise Refused("Bootstrap", f"{sorted(new)} follow {list(node.bootstrapped)} in a log of {count} entries")
-        (server_added,) = added
-        if position == len(self._bootstrap):
-            self._bootstrap.append(server_added)
-        if self._bootstrap[position] != server_added:
-            raise Refused("Bootstrap", f"member {position + 1} is {server_added}, but was {self._bootstrap[position]}")
-        node.bootstrapped = (*node.bootstrapped, server_added)
-        members = TraceConfiguration(frozenset(node.bootstrapped))
-        entries = [LogEntry(1, (SingleChange(name, "AddNewServer"),)) for name in node.bootstrapped]
-        log = Log().followed_by([*entries, *[LogEntry(1)] * (count - len(entries))])
-        if position + 1 == count:
-            node.phase = "running"
-            if len(self._bootstrap) != count:
-                raise Refused("Bootstrap", f"there are {count} first members, but others have {self._bootstrap}")
-            self._require_first(members)
-            self._in_force[count] = members
-        alternative, past = node.alternatives[0], ((0, TraceConfiguration()), (0, members))
-        return alternative._replace(
-            server=replace(alternative.server, log=log, commit_index=count, configuration=members, configurations=past)
-        )
-
-    def _of_snapshot(self, server: Server, new: frozenset[str]) -> Server:
-        """Return a server with the configuration of its snapshot: the one that other servers had at that index."""
-        index = max((at for at, _ in server.log.changes if at <= server.commit_index), default=0)
-        members = self._in_force.get(index, TraceConfiguration())
-        if members.voters != new:
-            raise Refused("Apply", f"the members at {index} were {members}, not {sorted(new)}")
-        past = (*server.configurations, (index, members))
-        return replace(server, configuration=members, applied=index, configurations=past)
-
-    def _note_in_force(self, server: Server) -> None:
-        """Record the configuration after each change. It must be the same on all servers.
-
-        The first members are excluded: only servers that join later add them one by one.
-        """
-        index, members = server.applied, server.configuration
-        if index >= max(1, len(self._bootstrap)) and self._in_force.setdefault(index, members) != members:
-            reason = f"the change at {index} leads to {members}, but led to {self._in_force[index]} elsewhere"
-            raise Refused(properties.STATE_MACHINE_SAFETY.name, reason)
+        return self._configurations.apply(event, node)
 
     # Messages
 
@@ -415,12 +352,12 @@ class EtcdTraceValidator:
     def _mark_sender_durable(self, message: EtcdMessage, sent: SentContents) -> None:
         """Conclude that the sender's state was durable, because the message confirms it."""
         sender = self._nodes[message.source]
-        remembering = [a for a in sender.alternatives if any(not a.has_lost(number) for number in sent.numbers)]
+        remembering = [one for one in sender.alternatives if not all(map(one.has_lost, sent.numbers))]
         if not remembering:
             raise Refused("Restart", f"{message.source} has crashed and lost the state that this message confirms")
         if len(remembering) < len(sender.alternatives):
             sender.keep_only(remembering)
-        survived = (n for n in sent.numbers if any(not alternative.has_lost(n) for alternative in remembering))
+        survived = (number for one in remembering for number in sent.numbers if not one.has_lost(number))
         sender.mark_durable(min(survived))
 
     def _send(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
@@ -437,7 +374,8 @@ class EtcdTraceValidator:
         elif message.reject:
             raise Refused("AppendEntries", "it rejects its own entries")
         else:
-            found, append = self._append(event, node), None
+            found = self._append(event, node)
+            append = None
         if message.term != event.state.term:
             raise Refused("UpdateTerm", f"it sends a message of term {message.term} in term {event.state.term}")
         self._record_sent(node, message, append)
@@ -458,7 +396,8 @@ class EtcdTraceValidator:
             sequence = node.sequence(alternative)
             if message.type == "MsgVoteResp":  # sent before the vote is recorded
                 require_match(sequence, event, alternative)
-            append, pending = None, alternative.pending
+            append = None
+            pending = alternative.pending
             if message.type in ANSWERED_BY:
                 pending = respond(sequence, message, pending)
             else:
@@ -493,7 +432,9 @@ class EtcdTraceValidator:
 
 
 HANDLERS: dict[str, Callable[[EtcdTraceValidator, EtcdEvent, EtcdServer], list[Alternative]]] = {
-    INIT_STATE: lambda judge, event, node: node.alternatives,  # never called: `_judge` handles the start of a server
+    INIT_STATE: lambda validator, event, node: (
+        node.alternatives
+    ),  # never called: `_judge` handles the start of a server
     "BecomeFollower": EtcdTraceValidator._become_follower,
     "BecomeCandidate": EtcdTraceValidator._become_candidate,
     "BecomeLeader": EtcdTraceValidator._become_leader,
@@ -501,11 +442,13 @@ HANDLERS: dict[str, Callable[[EtcdTraceValidator, EtcdEvent, EtcdServer], list[A
     "Replicate": EtcdTraceValidator._propose,
     "ChangeConf": EtcdTraceValidator._propose,
     "ApplyConfChange": EtcdTraceValidator._apply_change,
-    "Ready": lambda judge, event, node: node.matching(event),  # it only shows the state
-    **{
-        f"{verb}{what}{kind}": handler
-        for verb, handler in (("Send", EtcdTraceValidator._send), ("Receive", EtcdTraceValidator._receive))
-        for what in ("AppendEntries", "RequestVote")
-        for kind in ("Request", "Response")
-    },
+    "Ready": lambda validator, event, node: node.matching(event),  # it only shows the state
+    "SendAppendEntriesRequest": EtcdTraceValidator._send,
+    "SendAppendEntriesResponse": EtcdTraceValidator._send,
+    "SendRequestVoteRequest": EtcdTraceValidator._send,
+    "SendRequestVoteResponse": EtcdTraceValidator._send,
+    "ReceiveAppendEntriesRequest": EtcdTraceValidator._receive,
+    "ReceiveAppendEntriesResponse": EtcdTraceValidator._receive,
+    "ReceiveRequestVoteRequest": EtcdTraceValidator._receive,
+    "ReceiveRequestVoteResponse": EtcdTraceValidator._receive,
 }

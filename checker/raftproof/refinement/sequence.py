@@ -1,0 +1,211 @@
+"""The actions of one server during one step.
+
+A step of an implementation usually consists of several actions of the specification: a server that receives entries
+may update its term, step down and append. `ActionSequence` takes them one after another, and computes the parameters
+that a trace does not show. Keyword arguments such as `i`, `t` and `q` are the parameters' names in `raftspec.raft`.
+"""
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec.structs import replace
+
+from raftproof.refinement.actions import Actions, Append, Differ, Fact, Refused, refuse
+from raftproof.refinement.log import LogEntry
+from raftproof.refinement.server import AppliedConfiguration, Server, TermIndex
+from raftproof.refinement.steps import TraceConfiguration
+from raftspec import raft
+
+CHANGED_BY: dict[str, tuple[str, ...]] = {
+    "Timeout": ("term", "vote", "role"),
+    "UpdateTerm": ("term", "vote", "role"),
+    "HandleRequestVote": ("vote",),
+    "BecomeLeader": ("role",),
+    "StepDown": ("role",),
+    "StepAside": ("role",),
+    "ClientRequest": ("last index", "log"),
+    "ChangeConfiguration": ("last index", "log"),
+    "HandleAppendEntries": ("last index", "log", "commit index"),
+    "AdvanceCommitIndex": ("commit index",),
+    "Apply": ("configuration",),
+    "RefuseAppendEntries": ("last index", "log"),
+    "Restart": ("term", "vote", "role", "last index", "log", "commit index", "configuration"),
+}
+"""The values that actions change, as named in reports."""
+
+RULE_OF: dict[str, str] = {
+    "term": "UpdateTerm",
+    "vote": "HandleRequestVote",
+    "role": "BecomeLeader",
+    "last index": "HandleAppendEntries",
+    "log": "HandleAppendEntries",
+    "commit index": "AdvanceCommitIndex",
+    "configuration": "Apply",
+}
+"""The action that should have changed a value if none did."""
+
+
+class ActionSequence:
+    """The actions of a server during one step.
+
+    Attributes:
+        n: The name of the server, as in the specification.
+        now: Its state after the actions so far.
+        differ: Receives each false condition; by default it raises it.
+        led: Its last state as a leader, if it has stepped down in this step.
+        sent_facts: The messages that the actions have sent.
+        taken: The names of the actions, in order.
+    """
+
+    def __init__(self, actions: Actions, n: str, server: Server, differ: Differ = refuse) -> None:
+        self.n = n
+        self.now = server
+        self.differ = differ
+        self.led: Server | None = None
+        self.sent_facts: set[Fact] = set()
+        self.taken: list[str] = []
+        self._actions = actions
+
+    def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
+        """Take an action by its name: see `Actions.take`."""
+        before = self.now
+        self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments, self.differ)
+        if before.leader and not self.now.leader and name != raft.RESTART.name:
+            self.led = before
+        self.sent_facts.update(sent_facts)
+        for fact in sent_facts:
+            if fact.name == "acknowledgement":
+                sender, term, index = fact.arguments
+                if sender == self.n:
+                    self.now = replace(self.now, acknowledged=max(self.now.acknowledged, TermIndex(term, index)))
+        self.taken.append(name)
+
+    def while_leading(self) -> "ActionSequence":
+        """Return a sequence that begins before the server stepped down, this one if it did not."""
+        return self if self.led is None else ActionSequence(self._actions, self.n, self.led, self.differ)
+
+    def allows(self, action: Callable[["ActionSequence"], None]) -> bool:
+        """Return whether an action is possible now, without taking it."""
+        try:
+            action(ActionSequence(self._actions, self.n, self.now))
+        except Refused:
+            return False
+        return True
+
+    def mismatch(self, name: str, known: Any, reported: Any) -> Refused:
+        """Return the refusal of a reported value: of the last action that has changed it, or should have."""
+        changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
+        action = changing[-1] if changing else RULE_OF[name]
+        by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
+        known = "none" if known is None else known
+        reported = "none" if reported is None else reported
+        return Refused(action, f"{by} the {name} is {known}, but {reported} is reported", name)
+
+    def require_sent(self, action: str, fact: Fact) -> None:
+        """Check that an action of this step sends this message."""
+        if fact not in self.sent_facts:
+            allowed = ", ".join(str(sent) for sent in self.sent_facts if sent.name == fact.name)
+            reason = f"it sends {fact}, but its actions allow {allowed or 'none'}"
+            self.differ(Refused(action, reason, f"sent {fact.name}"))
+
+    # Elections
+
+    def time_out(self) -> None:
+        self.take("Timeout")
+
+    def vote(self, candidate: str, term: int, index: int, last_term: int) -> None:
+        """Vote for a candidate whose log ends at `index`."""
+        request = Fact("request_vote", (candidate, term, index, last_term))
+        self.take("HandleRequestVote", request, c=candidate, i=index, u=last_term)
+
+    def count_vote(self, voter: str, term: int) -> None:
+        """Count a vote if possible. More known votes only permit more, so no legal step is excluded."""
+        if self.now.candidate and term == self.now.current_term:
+            self.take("HandleVote", Fact("vote", (voter, term, self.n)), v=voter, t=term)
+
+    def become_leader(self) -> None:
+        self.take("BecomeLeader", q=self.now.votes_granted)
+
+    # Log replication
+
+    def append_entry(self, entry: LogEntry) -> None:
+        log = self.now.log.followed_by([entry])
+        placed = self._actions.placed(replace(self.now, log=log), log.last)
+        self.take("ClientRequest" if entry.change is None else "ChangeConfiguration", e=placed)
+
+    def follow_leader(self, append: Append) -> None:
+        """Follow the leader of the term, if the server is a candidate."""
+        if self.now.candidate:
+            self.take("StepDown", append=append)
+
+    def handle(self, append: Append) -> None:
+        """Append the missing entries and update the commit index."""
+        self.take("HandleAppendEntries", append=append, k=self.now.log.first_difference(append.entries))
+
+    def refuse_entries(self, append: Append, last: int) -> None:
+        """Refuse entries, and keep the log up to `last`."""
+        self.take("RefuseAppendEntries", append=append, i=last)
+
+    def count_acknowledgement(self, follower: str, term: int, index: int) -> None:
+        """Count an acknowledgement if it has new information. More knowledge only permits more."""
+        now = self.now
+        if now.leader and term == now.current_term and index > dict(now.match_index).get(follower, 0):
+            acknowledgement = Fact("acknowledgement", (follower, term, index))
+            self.take("HandleAcknowledgement", acknowledgement, p=follower, i=index, u=term)
+
+    def acknowledged_in(self, term: int) -> int:
+        """Return the last index that the server has acknowledged in a term, 0 if none is known."""
+        latest = self.now.acknowledged
+        return latest.index if latest.term == term else 0
+
+    def commit(self, index: int) -> None:
+        """Advance the commit index as leader, with all servers that are known to have the entry."""
+        self.take("AdvanceCommitIndex", i=index, q=self.now.matching(index) | {self.n})
+
+    def next_change(self) -> int:
+        """Return the index of the first change that counts once it is applied, 0 if there is none."""
+        if self._actions.when_appended:
+            return 0
+        return next((at for at, _ in self.now.log.changes if at > self.now.applied), 0)
+
+    def apply_change(self, index: int, members: TraceConfiguration) -> None:
+        """Apply a configuration change that results in these members."""
+        known = self.now.configuration
+        change = self.now.log.change_at(index)
+        self.take("Apply", i=index)
+        if not self._actions.leads_to(change, known, members):
+            raise Refused("Apply", f"the change at {index} of {known} does not result in {members}", "result")
+        past = (*self.now.configurations, AppliedConfiguration(index, members))
+        self.now = replace(self.now, configuration=members, configurations=past)
+
+    def restart(self, commit: int, index: int, members: TraceConfiguration) -> None:
+        """Restart with the configuration after the change at an index; later ones will be applied again."""
+        self.take("Restart", commit=commit, i=index)
+        past = tuple(one for one in self.now.configurations if one.index <= index)
+        self.now = self._actions.configured(replace(self.now, configuration=members, configurations=past))
+
+    # Sent entries
+
+    def send(self, append: Append) -> Append:
+        """Send AppendEntries with the contents in the trace."""
+        entries = append.entries
+        self.take("AppendEntries", append=append, prev=entries.start, last=entries.last, commit=append.commit)
+        return append
+
+    def send_heartbeat(self, to: str, term: int, commit: int) -> Append:
+        """Send no entries, after the last one that is committed and known to be on the receiver.
+
+        The message has no prevLogTerm, so the receiver cannot check whether it has this entry.
+        """
+        log = self.now.log
+        match = dict(self.now.match_index).get(to, 0)
+        if commit > match:
+            reason = f"a heartbeat says that {commit} entries are committed, but {to} is known to have {match}"
+            self.differ(Refused("AppendEntries", reason, "heartbeat"))
+        return self.send(Append(term, self.n, log.term_at(commit), log.part(commit, commit), commit))
+
+    def send_snapshot(self, term: int, index: int) -> Append:
+        """Send all entries up to an index, as committed."""
+        log = self.now.log
+        self.send(Append(term, self.n, log.term_at(index), log.part(index, index), index))
+        return Append(term, self.n, 0, log.part(0, index), index)
