@@ -1,4 +1,8 @@
-"""A growing behaviour: a global state that is changed in place, for many thousand events."""
+"""Executes one long behaviour, for simulation and shrinking.
+
+`Semantics.successors` copies the network for every step, which suits a search. A behaviour of many thousand events has
+a large network and only one successor at a time, so `Execution` changes its state in place.
+"""
 
 from typing import NamedTuple
 
@@ -33,17 +37,20 @@ class Execution:
 
     def take(self, event: Event) -> Taken | None:
         """Take an event; return None if it is not possible."""
-        pid, before, envelope = event.pid, self.processes[event.pid], event.envelope
+        pid = event.pid
+        before = self.processes[pid]
+        envelope = event.envelope
         move = self._move(event, before)
         if move is None:
             return None
         if move.error is not None:
-            return Taken(move, before, False)
+            return Taken(move, before, changed=False)
         changed = envelope is not None and self.network.drop(envelope)
         if move.step is not None and move.step.state != before:
             self.processes = (*self.processes[:pid], move.step.state, *self.processes[pid + 1 :])
             changed = True
-        changed = self.network.send(move.envelopes) or changed or move.ghost != self.ghost
+        if self.network.send(move.envelopes) or move.ghost != self.ghost:
+            changed = True
         self.ghost = move.ghost
         return Taken(move, before, changed)
 
@@ -66,7 +73,7 @@ class Execution:
         return GlobalState(self.processes, self.network.contents(), self.ghost)
 
 
-class Kinds:
+class InputKinds:
     """Groups inputs by kind, and remembers the last input taken of each kind.
 
     Inputs of a kind are often numbered and only possible in order, such as a client's requests. So the input after the
@@ -75,28 +82,30 @@ class Kinds:
 
     def __init__(self, semantics: Semantics) -> None:
         self._semantics = semantics
-        self._sorted: dict[tuple[int, Value], dict[Value, list[Value]]] = {}
-        self._next: dict[Value, int] = {}
+        self._grouped: dict[tuple[int, Value], dict[Value, list[Value]]] = {}
+        self._next_position: dict[Value, int] = {}
 
     def of(self, pid: int, local: Value) -> dict[Value, list[Value]]:
         """Return the inputs of a process in a state by kind, in the process's own order."""
-        if (pid, local) not in self._sorted:
-            if len(self._sorted) > MAX_CACHED // 100:
-                self._sorted.clear()
-            by_kind = self._sorted[pid, local] = {}
+        if (pid, local) not in self._grouped:
+            if len(self._grouped) > MAX_CACHED // 100:
+                self._grouped.clear()
+            by_kind: dict[Value, list[Value]] = {}
             for input in self._semantics.inputs(pid, local):
                 by_kind.setdefault(kind_of(input), []).append(input)
-        return self._sorted[pid, local]
+            self._grouped[pid, local] = by_kind
+        return self._grouped[pid, local]
 
     def next(self, kind: Value, inputs: list[Value]) -> Value:
         """Return the input of a kind that follows the last one taken."""
-        return inputs[self._next.get(kind, 0) % len(inputs)]
+        return inputs[self._next_position.get(kind, 0) % len(inputs)]
 
     def taken(self, taken: Taken) -> None:
+        """Record an event, if it is an input."""
         pid, input, _ = taken.move.event
         if taken.move.event.envelope is None:
             kind = kind_of(input)
-            self._next[kind] = self.of(pid, taken.before)[kind].index(input) + 1
+            self._next_position[kind] = self.of(pid, taken.before)[kind].index(input) + 1
 
 
 def kind_of(input: Value) -> Value:

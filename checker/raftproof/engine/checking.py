@@ -14,13 +14,13 @@ from raftproof.budget import LimitError, Limits, Progress, peak_memory
 from raftproof.engine.audit.determinism import verify_deterministic
 from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
+from raftproof.engine.counterexamples import counterexample, explained
 from raftproof.engine.liveness import Behaviours
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, explained
 from raftproof.errors import UsageError
 from raftproof.model import Kind, Network, Property, System, Value
 from raftproof.verdict import Verdict
@@ -28,7 +28,9 @@ from raftproof.verdict import Verdict
 Mode = Literal["covering", "exact", "merging", "reference"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
-NO_TRANSITION = "the model has no transition: no input or message changes its initial state"
+NO_TRANSITION = (
+    "the model has no transition: no input or message changes its initial state; does `step` return its Step?"
+)
 
 
 # Three of the engines need numpy. They are imported on first use, because a server or a judge must not load it.

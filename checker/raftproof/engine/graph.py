@@ -1,4 +1,8 @@
-"""All states and transitions of a small system as a graph."""
+"""All states and transitions of a small system as a graph.
+
+The system is explored twice. The exact search comes first: it is fast, so a system with too many states is refused
+early. Then a search in plain Python builds the graph, and the two must agree on its size.
+"""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -60,19 +64,39 @@ def state_graph(
     Attributes of the graph: `symmetry` (whether it is a quotient), `all_states` (number of states including
     permutations), `network` (its kind, as text).
 
-    Raises TooManyStatesError, a UsageError, if there are more than `max_states` (None: no limit); a graph is never
-    truncated. Raises UsageError for a system that cannot be explored.
+    Args:
+        system: The model.
+        properties: The properties by which to mark states.
+        symmetry: Whether to return the quotient, if the system has a `permute`.
+        max_states: The greatest number of nodes; None is no limit.
+        progress: Called a few times a second.
+
+    Returns:
+        A networkx graph. It is never truncated.
+
+    Raises:
+        TooManyStatesError: There are more than `max_states` states.
+        ModelError: The system cannot be explored.
+
+    Example:
+        >>> from raftproof import Step, System
+        >>> class Switch:
+        ...     def initial(self, pid): return False
+        ...     def inputs(self, is_on): return ("flip",)
+        ...     def step(self, is_on, input): return Step(not is_on)
+        >>> list(state_graph(System([Switch()])).edges())
+        [(0, 1), (1, 0)]
     """
     if not isinstance(symmetry, bool):
         raise UsageError(f"symmetry must be True or False, not {symmetry!r}")
     import networkx as nx  # slow to import
 
     search = _explored(system, symmetry, max_states, progress)
-    claims = [Evaluator(p) for p in properties if p.kind is Kind.ALWAYS and p.over != "step"]
+    invariants = [Evaluator(each) for each in properties if each.kind is Kind.ALWAYS and each.over != "step"]
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(
         symmetry=search.symmetry.is_used, all_states=search.all_states, network=system.network.value
     )
-    _fill(graph, Semantics(system), search.symmetry, claims)
+    _fill(graph, Semantics(system), search.symmetry, invariants)
     if (graph.number_of_nodes(), graph.number_of_edges()) != (search.states, search.transitions):
         search.symmetry.refuse("a state has more transitions than its permutations")
     return graph
@@ -91,16 +115,17 @@ def _explored(
 
 
 def without_raising(system: System) -> System:
-    careful = {id(process): CarefulProcess(process) for process in system.processes}
-    return replace(system, processes=[careful[id(process)] for process in system.processes])
+    wrapped = {id(process): NonRaisingProcess(process) for process in system.processes}
+    return replace(system, processes=[wrapped[id(process)] for process in system.processes])
 
 
-class CarefulProcess:
+class NonRaisingProcess:
     """A process without the steps that raise, as these would end the search early."""
 
     def __init__(self, process: Process) -> None:
         self._process = process
-        self.initial, self.inputs = process.initial, process.inputs
+        self.initial = process.initial
+        self.inputs = process.inputs
 
     def step(self, state: Any, input: Any) -> Step | Deferral | None:
         try:
@@ -111,7 +136,9 @@ class CarefulProcess:
             return DEFER
 
 
-def _fill(graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetry, claims: Sequence[Evaluator]) -> None:
+def _fill(
+    graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetry, invariants: Sequence[Evaluator]
+) -> None:
     states: list[GlobalState] = []
     numbers: dict[GlobalState, int] = {}
     edges = count()
@@ -122,7 +149,7 @@ def _fill(graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetr
             alike = (symmetry.state(state, names) for names in symmetry.permutations)
             numbers[state] = next((numbers[other] for other in alike if other in numbers), len(states))
             if numbers[state] == len(states):
-                violates = _violated(claims, symmetry, state)
+                violates = _violated(invariants, symmetry, state)
                 graph.add_node(len(states), state=state, depth=depth, initial=not states, violates=violates)
                 states.append(state)
         return numbers[state]
@@ -138,6 +165,6 @@ def _fill(graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetr
                 graph.add_edge(source, number(after, node["depth"] + 1), key=next(edges), event=successor.event)
 
 
-def _violated(claims: Sequence[Evaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
-    renamed = [symmetry.state(state, names) for names in symmetry.permutations]
-    return tuple(claim.property.name for claim in claims if not all(map(claim.is_true_everywhere, renamed)))
+def _violated(invariants: Sequence[Evaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
+    orbit = [symmetry.state(state, names) for names in symmetry.permutations]
+    return tuple(each.property.name for each in invariants if not all(map(each.is_true_everywhere, orbit)))

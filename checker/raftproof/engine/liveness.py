@@ -17,10 +17,10 @@ from functools import cache
 from typing import NamedTuple, TypeVar
 
 from raftproof.budget import Budget
+from raftproof.engine.counterexamples import NEVER_TRUE, counterexample
 from raftproof.engine.monitor import Evaluator
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
-from raftproof.engine.shrinking import NEVER_TRUE, counterexample
 from raftproof.model import Deliver, Envelope, Kind, Network, Property
 from raftproof.model.properties import truth_value
 
@@ -29,7 +29,10 @@ N = TypeVar("N", bound=Hashable)
 Edge = tuple[Event, int]
 """An event, and the number of the state after it."""
 
-WATCH_EVERY = 1024
+Action = Hashable
+"""The unit of fairness: a pid for all inputs of that process, or the event of one delivery or resend."""
+
+VISITS_PER_BUDGET_CHECK = 1024
 
 
 class Vertex(NamedTuple):
@@ -37,6 +40,34 @@ class Vertex(NamedTuple):
 
     state: GlobalState
     pending: frozenset[Envelope]
+
+
+class Lasso(NamedTuple):
+    """An endless behaviour: the stem, then the loop again and again. With an empty loop, the last state stays."""
+
+    stem: list[Event]
+    loop: list[Event]
+
+
+class Obligation(NamedTuple):
+    """For each state, by number: whether a goal becomes due there, and whether it is reached there."""
+
+    triggers: Sequence[bool]
+    goals: Sequence[bool]
+
+
+class StemNode(NamedTuple):
+    """A state, and whether the path to it has a trigger without a later goal."""
+
+    state: int
+    is_due: bool
+
+
+class LoopNode(NamedTuple):
+    """A state, and the actions that the loop up to it has neither taken nor seen disabled."""
+
+    state: int
+    due: frozenset[Action]
 
 
 def shortest_path(
@@ -47,10 +78,12 @@ def shortest_path(
     queue = [start]
     for node in queue:  # it grows during the loop
         if is_end(node):
-            events, last = [], reached_by[node]
+            events = []
+            last = reached_by[node]
             while last:
-                events.append(last[0])
-                last = reached_by[last[1]]
+                event, source = last
+                events.append(event)
+                last = reached_by[source]
             return events[::-1], node
         for event, target in edges(node):
             if target not in reached_by:
@@ -60,30 +93,41 @@ def shortest_path(
 
 
 class Behaviours:
-    """All states of a system, numbered from the initial one, and their edges. Its methods raise LimitError."""
+    """The graph of a system: all vertices, numbered from the initial one, and their edges.
+
+    The constructor builds it, and `violation` checks a property on it. Both raise LimitError.
+    """
 
     def __init__(self, semantics: Semantics, budget: Budget) -> None:
-        self._semantics, self._budget, self._visits = semantics, budget, 0
+        self._semantics = semantics
+        self._budget = budget
+        self._visits = 0
         self._has_duplicates = semantics.system.network is Network.DUPLICATING
+        self._states: list[GlobalState] = []
         self._edges: list[list[Edge]] = []
         self._repeats: set[tuple[int, Event]] = set()
+        """The edges, as (source, event), that deliver a duplicate or only send messages again."""
+        self._build()
+
+    def _build(self) -> None:
         first, _ = self._start()
         vertices = [first]
         numbers = {first: 0}
-        self._states = [first.state]
+        self._states.append(first.state)
         for source, vertex in enumerate(vertices):  # it grows during the loop
             self._edges.append([])
             edges = self.edges(source)
-            for successor in semantics.successors(vertex.state):
+            for successor in self._semantics.successors(vertex.state):
                 after, _ = self._after(vertex, successor)
                 if after == vertex:
                     continue
                 if self._is_repeat(vertex, successor):
                     self._repeats.add((source, successor.event))
-                edges.append((successor.event, numbers.setdefault(after, len(numbers))))
-                if len(numbers) > len(vertices):
+                target = numbers.setdefault(after, len(vertices))
+                if target == len(vertices):
                     vertices.append(after)
                     self._states.append(after.state)
+                edges.append((successor.event, target))
 
     def _start(self) -> tuple[Vertex, list[Event]]:
         pending = self._semantics.initial_messages if self._has_duplicates else ()
@@ -109,13 +153,16 @@ class Behaviours:
         for to, sender, message in pending:
             before = state.processes[to]
             move = self._semantics.move(to, before, Deliver(sender, message), state.ghost)
-            if move and move.step and (move.step.state, move.ghost, move.envelopes) == (before, state.ghost, ()):
+            if move and move.step and move.step.state == before and move.ghost == state.ghost and not move.envelopes:
                 ignored.append(move.event)
-        return Vertex(state, pending - {event.envelope for event in ignored} if ignored else pending), ignored
+        if ignored:
+            pending -= {event.envelope for event in ignored}
+        return Vertex(state, pending), ignored
 
     def _is_repeat(self, vertex: Vertex, successor: Successor) -> bool:
         """Return whether an event delivers a duplicate, or is an input that only sends messages again."""
-        if envelope := successor.event.envelope:
+        envelope = successor.event.envelope
+        if envelope:
             return self._has_duplicates and envelope not in vertex.pending
         return successor.state == vertex.state
 
@@ -130,32 +177,34 @@ class Behaviours:
         return counterexample(self._semantics, name, shown)
 
     def edges(self, state: int) -> list[Edge]:
+        """Return the edges from a state. Every search of the graph comes here, so this also checks the limits."""
         self._visits += 1
-        if self._visits % WATCH_EVERY == 0:
+        if self._visits % VISITS_PER_BUDGET_CHECK == 0:
             self._budget.require_within_limits(len(self._states), self._visits, 0, len(self._states) - len(self._edges))
         return self._edges[state]
 
-    def violation(self, claim: Property) -> Counterexample | None:
-        """Return a behaviour that breaks a claim of `no_deadlock`, `eventually` or `leads_to`."""
-        if claim.kind is Kind.NO_DEADLOCK:
-            return self._deadlock(claim)
-        for triggers, goals in self._obligations(claim):
-            if lasso := FairSearch(self.edges, claim.unfair, self._repeats).lasso(triggers, goals):
-                stem, loop = lasso
-                found = self._counterexample(claim.name, [*stem, *loop])
+    def violation(self, checked: Property) -> Counterexample | None:
+        """Return a behaviour that violates a property of `no_deadlock`, `eventually` or `leads_to`."""
+        if checked.kind is Kind.NO_DEADLOCK:
+            return self._deadlock(checked)
+        for triggers, goals in self._obligations(checked):
+            lasso = FairSearch(self.edges, checked.unfair, self._repeats).lasso(triggers, goals)
+            if lasso:
+                found = self._counterexample(checked.name, [*lasso.stem, *lasso.loop])
+                loop_start = self._counterexample(checked.name, lasso.stem).length
                 text = "the goal is never reached" if any(goals) else NEVER_TRUE
-                return replace(found, loop_start=self._counterexample(claim.name, stem).length, explanation=text)
+                return replace(found, loop_start=loop_start, explanation=text)
         return None
 
-    def _deadlock(self, claim: Property) -> Counterexample | None:
-        is_done = Evaluator(claim).is_true_everywhere
+    def _deadlock(self, checked: Property) -> Counterexample | None:
+        is_done = Evaluator(checked).is_true_everywhere
         path = shortest_path(0, self.edges, lambda state: self._is_stuck(state) and not is_done(self._states[state]))
         if path is None:
             return None
         events, last = path
         has_duplicate = any(self._states[to] != self._states[last] for _, to in self._edges[last])
         text = "no process can do anything" + (", unless a message is duplicated" if has_duplicate else "")
-        return replace(self._counterexample(claim.name, events), explanation=text)
+        return replace(self._counterexample(checked.name, events), explanation=text)
 
     def _is_stuck(self, start: int) -> bool:
         """Return whether the state cannot change without a duplicate. A message that is sent again is none."""
@@ -167,16 +216,19 @@ class Behaviours:
 
         return shortest_path(start, edges, lambda state: self._states[state] != self._states[start]) is None
 
-    def _obligations(self, claim: Property) -> Iterator[tuple[Sequence[bool], Sequence[bool]]]:
-        """Yield in which states a goal becomes due, and in which it is reached; for each process or pair."""
-        goal = Evaluator(claim)
-        if claim.trigger is None:
-            yield [n == 0 for n in range(len(self._states))], list(map(goal.is_true_somewhere, self._states))
+    def _obligations(self, checked: Property) -> Iterator[Obligation]:
+        """Yield the obligation of `eventually`, or those of `leads_to`: one for each process or pair."""
+        goal = Evaluator(checked)
+        if checked.trigger is None:
+            is_initial = [number == 0 for number in range(len(self._states))]
+            yield Obligation(is_initial, [goal.is_true_somewhere(state) for state in self._states])
             return
-        trigger = Evaluator(replace(claim, judge=claim.trigger))
-        triggers = zip(*map(trigger.values, self._states), strict=True)
-        goals = zip(*map(goal.values, self._states), strict=True)
-        yield from zip(triggers, goals, strict=True)
+        trigger = Evaluator(replace(checked, judge=checked.trigger))
+        # `values` has a row for each state; `zip` turns the rows into a column for each process or pair.
+        trigger_columns = zip(*map(trigger.values, self._states), strict=True)
+        goal_columns = zip(*map(goal.values, self._states), strict=True)
+        for triggers, goals in zip(trigger_columns, goal_columns, strict=True):
+            yield Obligation(triggers, goals)
 
 
 class FairSearch:
@@ -195,21 +247,27 @@ class FairSearch:
         self._repeats = repeats
         self._is_unfair = cache(lambda event: unfair is not None and truth_value(unfair(event.input), "unfair"))
 
-    def lasso(self, triggers: Sequence[bool], goals: Sequence[bool]) -> tuple[list[Event], list[Event]] | None:
-        """Return a shortest stem, and a loop, in which no goal follows a trigger. An empty loop stays in its state."""
-        components = {state: component for component in self._fair_components(goals) for state in component}
+    def lasso(self, triggers: Sequence[bool], goals: Sequence[bool]) -> Lasso | None:
+        """Return a fair behaviour in which no goal follows a trigger, with a shortest stem; None if there is none."""
+        component_of: dict[int, set[int]] = {}
+        for component in self._fair_components(goals):
+            component_of.update(dict.fromkeys(component, component))
 
-        def edges(node: tuple[int, bool]) -> Iterator[tuple[Event, tuple[int, bool]]]:
-            state, is_due = node
-            return ((event, (to, (is_due or triggers[to]) and not goals[to])) for event, to in self._edges(state))
+        def node_at(state: int, was_due: bool) -> StemNode:
+            return StemNode(state, is_due=(was_due or triggers[state]) and not goals[state])
 
-        path = shortest_path((0, triggers[0] and not goals[0]), edges, lambda node: node[1] and node[0] in components)
+        def edges(node: StemNode) -> Iterator[tuple[Event, StemNode]]:
+            for event, to in self._edges(node.state):
+                yield event, node_at(to, node.is_due)
+
+        path = shortest_path(node_at(0, False), edges, lambda node: node.is_due and node.state in component_of)
         if path is None:
             return None
-        stem, (entry, _) = path
-        return stem, self._loop(entry, components[entry])
+        stem, entry = path
+        return Lasso(stem, self._loop(entry.state, component_of[entry.state]))
 
-    def _action(self, state: int, event: Event) -> Hashable | None:
+    def _action(self, state: int, event: Event) -> Action | None:
+        """Return the action that an edge takes, None if fairness never requires it."""
         if event.lost or self._is_unfair(event):
             return None
         if (state, event) in self._repeats:
@@ -217,38 +275,44 @@ class FairSearch:
             return None if isinstance(event.input, Deliver) else event
         return event if isinstance(event.input, Deliver) else event.pid
 
-    def _enabled(self, state: int) -> set[Hashable]:
+    def _enabled(self, state: int) -> set[Action]:
         return {self._action(state, event) for event, _ in self._edges(state)} - {None}
 
     def _fair_components(self, goals: Sequence[bool]) -> Iterator[set[int]]:
+        """Yield the strongly connected components without a goal in which a fair behaviour can stay forever."""
         import networkx as nx  # slow to import
 
         graph: nx.DiGraph[int] = nx.DiGraph()
-        graph.add_nodes_from(state for state, is_goal in enumerate(goals) if not is_goal)
-        graph.add_edges_from((state, to) for state in list(graph) for _, to in self._edges(state) if not goals[to])
+        without_goal = [state for state, is_goal in enumerate(goals) if not is_goal]
+        graph.add_nodes_from(without_goal)
+        for state in without_goal:
+            graph.add_edges_from((state, to) for _, to in self._edges(state) if not goals[to])
         for component in nx.strongly_connected_components(graph):
-            taken = {
-                self._action(state, event) for state in component for event, to in self._edges(state) if to in component
-            }
-            if set.intersection(*map(self._enabled, component)) <= taken:
+            taken: set[Action] = set()
+            for state in component:
+                taken.update(self._action(state, event) for event, to in self._edges(state) if to in component)
+            always_enabled = set.intersection(*map(self._enabled, component))
+            if always_enabled <= taken:
                 yield component
 
     def _loop(self, entry: int, component: set[int]) -> list[Event]:
         """Return a loop that takes or disables each action that is enabled at its entry, the nearest one first."""
 
-        def edges(node: tuple[int, frozenset[Hashable]]) -> Iterator[tuple[Event, tuple[int, frozenset[Hashable]]]]:
-            state, due = node
-            for event, to in self._edges(state):
+        def edges(node: LoopNode) -> Iterator[tuple[Event, LoopNode]]:
+            for event, to in self._edges(node.state):
                 if to in component:
-                    yield event, (to, (due & self._enabled(to)) - {self._action(state, event)})
+                    due = (node.due & self._enabled(to)) - {self._action(node.state, event)}
+                    yield event, LoopNode(to, due)
 
-        def is_progress(node: tuple[int, frozenset[Hashable]]) -> bool:
-            return node[1] < due if due else node[0] == entry
+        def is_progress(node: LoopNode) -> bool:
+            """Return whether fewer actions are due than now; or, if none is due, whether the loop is closed."""
+            return node.due < current.due if current.due else node.state == entry
 
-        loop, state, due = [], entry, frozenset(self._enabled(entry))
-        while due or state != entry:
-            path = shortest_path((state, due), edges, is_progress)
+        loop: list[Event] = []
+        current = LoopNode(entry, frozenset(self._enabled(entry)))
+        while current.due or current.state != entry:
+            path = shortest_path(current, edges, is_progress)
             assert path is not None  # the component is fair
-            events, (state, due) = path
+            events, current = path
             loop += events
         return loop

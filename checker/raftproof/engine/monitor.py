@@ -1,9 +1,13 @@
-"""Evaluates properties, each predicate once per distinct argument."""
+"""Evaluates properties, each predicate once per distinct argument.
+
+An `Evaluator` has one property. The `Monitor` of a search has all of them: an engine shows it each new state and step,
+and it answers with the name of a violated property, and records the witnesses of `sometimes` properties.
+"""
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from itertools import permutations
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.engine.result import GlobalState, PropertyResult
 from raftproof.errors import UsageError
@@ -21,6 +25,13 @@ ARGUMENTS: dict[Scope, Callable[[GlobalState], Iterable[Arguments]]] = {
 """The arguments with which a predicate is called in a state."""
 
 
+class StepRemark(NamedTuple):
+    """Whether a step violates a property, and whether it is the first witness of one."""
+
+    is_violation: bool
+    is_witness: bool
+
+
 class Evaluator:
     """One property, evaluated at states."""
 
@@ -31,13 +42,15 @@ class Evaluator:
     def values(self, state: GlobalState) -> Iterator[bool]:
         """Yield the result of the predicate for each process (pair, the cluster) in a state."""
         # The position is part of the key: the state 0 of one process is not the state False of another.
-        for key in enumerate(ARGUMENTS[self.property.over](state)):
-            value = self._known.get(key)
+        for position, arguments in enumerate(ARGUMENTS[self.property.over](state)):
+            value = self._known.get((position, arguments))
             if value is None:
-                value = self._known[key] = self.property.predicate(*key[1])
+                value = self.property.predicate(*arguments)
+                self._known[position, arguments] = value
             yield value
 
     def forget(self, more_than: int = 0) -> None:
+        """Clear the cache if it is larger than this."""
         if len(self._known) > more_than:
             self._known.clear()
 
@@ -58,24 +71,33 @@ class Monitor:
     """
 
     def __init__(self, properties: Sequence[Property]) -> None:
-        evaluators = [Evaluator(checked) for checked in properties]
+        of_states = [Evaluator(checked) for checked in properties if checked.over != "step"]
+        of_steps = [Evaluator(checked) for checked in properties if checked.over == "step"]
         self.properties = properties
         self.witness_depth: dict[str, int] = {}
-        self.recoverable = [e for e in evaluators if e.property.kind is Kind.RECOVERABLE]
-        self._always, self._always_step = _split(evaluators, Kind.ALWAYS)
-        self._missing, self._missing_step = _split(evaluators, Kind.SOMETIMES)
+        """The `sometimes` properties that were met, by name."""
+        self.recoverable = _of_kind(of_states, Kind.RECOVERABLE)
+        self._always = _of_kind(of_states, Kind.ALWAYS)
+        self._always_step = _of_kind(of_steps, Kind.ALWAYS)
+        # The `sometimes` properties without a witness so far. One that has a witness is not evaluated again.
+        self._missing = _of_kind(of_states, Kind.SOMETIMES)
+        self._missing_step = _of_kind(of_steps, Kind.SOMETIMES)
         self._judged_states: set[tuple[Value, Value]] = set()
-        self.judged_steps: set[Arguments] = set()
+        self.judged_steps: set[tuple[int, Value, Value]] = set()
+        """Each as (pid, state, input)."""
 
     def broken_by_state(self, state: GlobalState, depth: int) -> str | None:
         """Record the witnesses in a new state; return the first property that it breaks, if any."""
-        judged = (state.processes, state.ghost)
+        judged = state.combination
         if judged in self._judged_states:
             return None
         self._judged_states.add(judged)
-        found = [e for e in self._missing if e.is_true_somewhere(state)]
-        self._missing = self._note(found, self._missing, depth)
-        return next((e.property.name for e in self._always if not e.is_true_everywhere(state)), None)
+        met = [witness for witness in self._missing if witness.is_true_somewhere(state)]
+        self._record_witnesses(met, self._missing, depth)
+        for invariant in self._always:
+            if not invariant.is_true_everywhere(state):
+                return invariant.property.name
+        return None
 
     def broken_by_step(self, pid: int, before: Value, input: Value, step: Step, depth: int) -> str | None:
         """Do the same for a step of a process; `depth` is that of the state after it."""
@@ -83,14 +105,20 @@ class Monitor:
         if judged in self.judged_steps:
             return None
         self.judged_steps.add(judged)
-        found = [e for e in self._missing_step if e.property.predicate(before, input, step)]
-        self._missing_step = self._note(found, self._missing_step, depth)
-        return next((e.property.name for e in self._always_step if not e.property.predicate(before, input, step)), None)
+        met = [witness for witness in self._missing_step if witness.property.predicate(before, input, step)]
+        self._record_witnesses(met, self._missing_step, depth)
+        for rule in self._always_step:
+            if not rule.property.predicate(before, input, step):
+                return rule.property.name
+        return None
 
     def broken_by_start(self, first_steps: Iterable[tuple[int, Step]]) -> str | None:
         """Do the same for `Semantics.first_steps`."""
-        broken = (self.broken_by_step(pid, start.state, START, start, 0) for pid, start in first_steps)
-        return next(filter(None, broken), None)
+        for pid, start in first_steps:
+            broken = self.broken_by_step(pid, start.state, START, start, 0)
+            if broken:
+                return broken
+        return None
 
     @property
     def combinations(self) -> int:
@@ -99,34 +127,36 @@ class Monitor:
 
     @property
     def state_properties(self) -> list[Property]:
-        """The properties of states that are still to be judged: claims, then missing witnesses."""
+        """The properties of states that are still to be judged: invariants, then missing witnesses."""
         return [evaluator.property for evaluator in (*self._always, *self._missing)]
 
     @property
     def steps_tell_names_apart(self) -> bool:
         """Return whether a property of steps may depend on process names."""
-        return any(not e.property.symmetric for e in (*self._always_step, *self._missing_step))
+        return any(not each.property.symmetric for each in (*self._always_step, *self._missing_step))
 
-    def remark_on_step(self, before: Value, input: Value, step: Step) -> tuple[bool, bool]:
+    def remark_on_step(self, before: Value, input: Value, step: Step) -> StepRemark:
         """Return whether a step breaks a property, and whether it is a missing witness, without recording it."""
-        return (
-            not all(claim.property.predicate(before, input, step) for claim in self._always_step),
-            any(witness.property.predicate(before, input, step) for witness in self._missing_step),
+        return StepRemark(
+            is_violation=not all(rule.property.predicate(before, input, step) for rule in self._always_step),
+            is_witness=any(witness.property.predicate(before, input, step) for witness in self._missing_step),
         )
 
     def forget(self, more_than: int) -> None:
+        """Clear the caches that are larger than this. A long random walk would fill the memory otherwise."""
         for judged in (self._judged_states, self.judged_steps):
             if len(judged) > more_than:
                 judged.clear()
         for evaluator in (*self._always, *self._missing):
             evaluator.forget(more_than)
 
-    def _note(self, found: list[Evaluator], missing: list[Evaluator], depth: int) -> list[Evaluator]:
-        for evaluator in found:
-            self.witness_depth[evaluator.property.name] = depth
-        return [e for e in missing if e not in found] if found else missing
+    def _record_witnesses(self, met: list[Evaluator], missing: list[Evaluator], depth: int) -> None:
+        for witness in met:
+            self.witness_depth[witness.property.name] = depth
+            missing.remove(witness)
 
     def results(self, violated: str | None, complete: bool) -> tuple[PropertyResult, ...]:
+        """Return the result of each property at the end of a search."""
         results = tuple(
             replace(self._result(checked, violated, complete), goal_scope=checked.goal_scope)
             for checked in self.properties
@@ -149,6 +179,7 @@ class Monitor:
 
 
 def require_distinct_names(properties: Sequence[Property]) -> None:
+    """Raise UsageError unless all items are properties, with different names."""
     for checked in properties:
         if not isinstance(checked, Property):
             raise UsageError(f"invalid property {checked!r}: expected one such as always(name, predicate)")
@@ -157,6 +188,5 @@ def require_distinct_names(properties: Sequence[Property]) -> None:
         raise UsageError(f"two properties have the same name: {', '.join(sorted(names))}")
 
 
-def _split(evaluators: list[Evaluator], kind: Kind) -> tuple[list[Evaluator], list[Evaluator]]:
-    of_kind = [e for e in evaluators if e.property.kind is kind]
-    return [e for e in of_kind if e.property.over != "step"], [e for e in of_kind if e.property.over == "step"]
+def _of_kind(evaluators: list[Evaluator], kind: Kind) -> list[Evaluator]:
+    return [evaluator for evaluator in evaluators if evaluator.property.kind is kind]

@@ -10,16 +10,16 @@ from itertools import pairwise
 from raftproof.budget import Budget
 from raftproof.engine.audit.determinism import Answers, remembered
 from raftproof.engine.audit.growth import GrowthDetector
+from raftproof.engine.counterexamples import counterexample, trapped
 from raftproof.engine.monitor import Evaluator, Monitor
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
-from raftproof.engine.shrinking import counterexample, trapped
 from raftproof.model import Network, Property, System, Value
 from raftproof.model.networks import size
 from raftproof.model.properties import RAISED
 
-WATCH_EVERY = 256
+STATES_PER_BUDGET_CHECK = 256
 
 
 class ReferenceSearch:
@@ -31,8 +31,10 @@ class ReferenceSearch:
         self.limits = options.limits
         self.budget = Budget(options.limits, options.progress)
         self.parents: dict[GlobalState, GlobalState | None] = {}
+        """Every state found, in order, with the state from which it was first reached."""
         self.growth = GrowthDetector(self.semantics, options.limits)
-        self.transitions = self.stuck = 0
+        self.transitions = 0
+        self.stuck = 0
         self.depth = 0
         self.limit: str | None = None
         self.visited_all = False
@@ -65,7 +67,7 @@ class ReferenceSearch:
 
     @property
     def local_tuples(self) -> int:
-        return len({(state.processes, state.ghost) for state in self.parents})
+        return len({state.combination for state in self.parents})
 
     @property
     def warning(self) -> str | None:
@@ -96,23 +98,26 @@ class ReferenceSearch:
             if depth == self.limits.max_depth:
                 self.limit = f"max_depth={depth}"
                 return
-            self.depth, depth = depth, depth + 1
+            self.depth = depth
+            depth += 1  # of the states that this level reaches
             self.growth.on_level(
                 self.monitor.combinations, self.states, depth, partial(self._path_to_fullest, frontier)
             )
             reached: list[GlobalState] = []
             for position, state in enumerate(frontier):
-                if position % WATCH_EVERY == 0:
+                if position % STATES_PER_BUDGET_CHECK == 0:
                     waiting = len(frontier) - position + len(reached)
                     self.limit = self.budget.limit_reached(len(self.parents), self.transitions, depth, waiting)
                 if self._is_over():
                     return
-                before = self.transitions
+                transitions_before = self.transitions
                 self._expand(state, depth, reached)
-                self.stuck += self.transitions == before
+                if self.transitions == transitions_before:
+                    self.stuck += 1
             frontier = reached
 
     def _expand(self, state: GlobalState, depth: int, reached: list[GlobalState]) -> None:
+        """Judge the steps of a state, and add its new successors to `reached`."""
         for successor in self.semantics.successors(state):
             broken = self._broken_by_step(state, successor, depth)
             if broken is not None:
@@ -146,6 +151,7 @@ class ReferenceSearch:
         return self.limit is not None or self.counterexample is not None
 
     def _check_recoverable(self) -> None:
+        """Look for a *trap*: a state from which the goal of a `recoverable` property cannot be reached."""
         predecessors = self._predecessors() if self.monitor.recoverable else {}
         for evaluator in self.monitor.recoverable:
             trap = self._trap(evaluator, predecessors)
@@ -172,12 +178,13 @@ class ReferenceSearch:
             state = unexplored.pop()
             for successor in self.semantics.successors(state):
                 after = successor.state
-                if after is not None and after not in predecessors:
+                if after is None:
+                    continue
+                if after not in predecessors:
                     predecessors[after] = []
                     unexplored.append(after)
-                if after is not None:
-                    predecessors[after].append(state)
-            if len(unexplored) % WATCH_EVERY == 0:
+                predecessors[after].append(state)
+            if len(unexplored) % STATES_PER_BUDGET_CHECK == 0:
                 self.limit = self.budget.limit_reached(len(self.parents), self.transitions, self.depth, len(unexplored))
             if self.limits.max_states is not None and len(predecessors) > self.limits.max_states:
                 self.limit = f"max_states={self.limits.max_states}"
@@ -200,11 +207,14 @@ class ReferenceSearch:
 
     def _path_to(self, last: GlobalState, name: str, *final: Event) -> Counterexample:
         """Return the path by which `last` was first reached, followed by `final`."""
-        states = [last]
-        while (parent := self.parents[states[-1]]) is not None:
-            states.append(parent)
-        events = [
-            next(successor.event for successor in self.semantics.successors(before) if successor.state == after)
-            for before, after in pairwise(reversed(states))
-        ]
+        states: list[GlobalState] = []
+        state: GlobalState | None = last
+        while state is not None:
+            states.append(state)
+            state = self.parents[state]
+        events = [self._event_between(before, after) for before, after in pairwise(reversed(states))]
         return counterexample(self.semantics, name, [*events, *final])
+
+    def _event_between(self, before: GlobalState, after: GlobalState) -> Event:
+        """Find the event again: that is needed only for one path, and saves storing an event with every state."""
+        return next(successor.event for successor in self.semantics.successors(before) if successor.state == after)

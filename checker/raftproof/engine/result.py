@@ -11,15 +11,22 @@ Arc = tuple[str, int, int]
 
 
 class GlobalState(NamedTuple):
-    """The state of a whole system: process states by pid, the network, the scenario's ghost.
-
-    The network is a plain value: for DUPLICATING a frozenset of envelopes; for UNORDERED a frozenset of
-    (envelope, count); for FIFO a frozenset of ((to, sender), messages in order) without empty queues.
-    """
+    """The state of a whole system."""
 
     processes: tuple[Value, ...]
+    """The state of each process, by pid."""
+
     network: frozenset[Any]
+    """For DUPLICATING, envelopes. For UNORDERED, (envelope, count). For FIFO, ((to, sender), messages in order) of each
+    queue that is not empty."""
+
     ghost: Value
+    """The state of the scenario; None without one."""
+
+    @property
+    def combination(self) -> tuple[tuple[Value, ...], Value]:
+        """The process states and the ghost: all that a property can read."""
+        return self.processes, self.ghost
 
 
 class Event(NamedTuple):
@@ -32,6 +39,11 @@ class Event(NamedTuple):
     input: Value | Deliver
     lost: bool = False
 
+    @staticmethod
+    def delivery(envelope: Envelope, lost: bool = False) -> "Event":
+        """Return the event that delivers a message, or loses it."""
+        return Event(envelope.to, Deliver(envelope.sender, envelope.message), lost)
+
     @property
     def envelope(self) -> Envelope | None:
         """The message that is delivered or lost, None for an input."""
@@ -40,22 +52,29 @@ class Event(NamedTuple):
 
 @dataclass(frozen=True)
 class Counterexample:
-    """A behaviour that breaks the property named `violated`.
-
-    `states` has one item more than `events`; `steps` holds the step of each event (None for a loss). If the last step
-    raised, there is no state after it, and `error` describes the exception. `explanation` is the property's own
-    explanation of the violation, if it has one.
-
-    A violation of liveness is a lasso: `events[loop_start:]` repeat forever. Without any, the last state stays.
-    """
+    """A behaviour that violates a property."""
 
     violated: str
+    """The name of the property."""
+
     states: tuple[GlobalState, ...]
+    """The initial state, and the state after each event. There is none after a step that raised."""
+
     events: tuple[Event, ...]
     steps: tuple[Step | None, ...]
+    """The step of each event; None for a loss, or if the process raised."""
+
     error: str | None = None
+    """The exception of the last step, as "ValueError: its text"."""
+
     explanation: str | None = None
+    """The property's own explanation of the violation, if it has one."""
+
     loop_start: int | None = None
+    """A violation of liveness is a lasso: `events[loop_start:]` repeat forever. Without any, the last state stays."""
+
+    error_location: str | None = field(default=None, compare=False)
+    """Where the exception was raised, as "file:line"."""
 
     @property
     def length(self) -> int:
@@ -65,19 +84,19 @@ class Counterexample:
 
 @dataclass(frozen=True)
 class PropertyResult:
-    """Result for one property.
-
-    verdict: "holds" (for all explored states, or with a witness for `sometimes`), "violated", "missing" (no witness),
-    "inconclusive" (a limit was reached first). `goal_scope` is "some process" or "some pair" if one is enough for a
-    goal.
-    """
+    """The result for one property."""
 
     name: str
     kind: Kind
     verdict: Literal["holds", "violated", "missing", "inconclusive"]
+    """A `sometimes` property holds if it has a witness, and is "missing" if a complete search has found none."""
+
     source: str = ""
     witness_depth: int | None = None
+    """For a `sometimes` property that holds: the depth at which the search met it."""
+
     goal_scope: str | None = None
+    """For a goal that one process or pair can reach alone: "some process" or "some pair"."""
 
 
 @dataclass(frozen=True, order=True)
@@ -91,57 +110,78 @@ class Unused:
 
 @dataclass(frozen=True)
 class Result:
-    """The verdict of an exploration, and its figures.
-
-    - `states`: distinct global states in modes "exact" (with symmetry: up to permutation) and "reference", kept ones in
-      mode "covering", merged ones in mode "merging".
-    - `all_states`: states including permutations, as any exact checker without symmetry counts them; None in modes
-      "covering" and "merging".
-    - `local_tuples`: distinct combinations of process states and ghost, including permutations; the same in every mode.
-      None in mode "merging".
-    - `complete`: whether every reachable state was visited; otherwise `limit` names the limit that was reached.
-    - `transitions`: enabled inputs, deliveries and losses over all expanded states, without those that change nothing.
-    - `depth`: greatest distance from the initial state. Mode "covering" does not count steps that only send. After a
-      violation, the length of the counterexample.
-    - `local_states`, `local_transitions`: distinct process states, and distinct (state, input) pairs executed.
-    - `peak_memory`: memory of the Python process, in bytes.
-    - `bounds`: the model's own limits.
-    - `loses_messages`: whether the network may lose messages. If so, `recoverable` goals are reachable from every state
-      even if all messages are lost there.
-    - `stuck`: visited states in which no process can do anything; None in mode "merging", or if not `complete`.
-    - `warning`: a likely mistake in the model.
-    - `unused`: the inputs and messages without any effect; None if not `complete`, or without `System.audit`.
-    - `partitions`: parts that were explored separately. With several, the numbers of states and transitions are sums,
-      in which shared ones count repeatedly, and `peak_memory` is that of the largest.
-    - `fingerprints`: on request, a hash and the number of permutations of each combination, 8 bytes each. They serve to
-      count `local_tuples` over partitions; no verdict depends on them.
-    - `arcs`: on request, the code of the model that a complete exploration has executed.
-    """
+    """The verdict of an exploration, and its figures."""
 
     verdict: Verdict
     mode: str
+    """The engine that decided."""
+
     complete: bool
+    """Whether every reachable state was visited."""
+
     limit: str | None
+    """The limit that ended the search."""
+
     states: int
+    """Distinct global states in modes "reference" and "exact" (with symmetry: up to permutation), kept ones in mode
+    "covering", merged ones in mode "merging"."""
+
     all_states: int | None
+    """States including permutations, as any exact checker without symmetry counts them. None in modes "covering" and
+    "merging"."""
+
     transitions: int
+    """Enabled inputs, deliveries and losses of all expanded states, without those that change nothing."""
+
     depth: int
+    """The greatest distance from the initial state; after a violation, the length of the counterexample. Mode
+    "covering" does not count steps that only send."""
+
     local_states: int
+    """Distinct process states."""
+
     local_transitions: int
+    """Distinct pairs of a process state and an input that were executed."""
+
     local_tuples: int | None
+    """Distinct combinations of process states and ghost, including permutations. The same in every mode, but None in
+    mode "merging"."""
+
     seconds: float
     peak_memory: int
+    """The memory of the Python process, in bytes; 0 on a system that cannot measure it."""
+
     symmetry: bool
+    """Whether symmetry was used."""
+
     loses_messages: bool
+    """Whether the network may lose messages. If so, a `recoverable` goal is reachable from every state even if all
+    messages are lost there."""
+
     properties: tuple[PropertyResult, ...]
     counterexample: Counterexample | None
     bounds: dict[str, Any] = field(default_factory=dict)
+    """The model's own limits, as given to `check`."""
+
     stuck: int | None = None
+    """Visited states in which no process can do anything. None in mode "merging", or if not `complete`."""
+
     warning: str | None = None
+    """A likely mistake in the model."""
+
     partitions: int = 1
+    """Parts that were explored separately. With several, the numbers of states and transitions are sums, in which
+    shared ones count repeatedly, and `peak_memory` is that of the largest."""
+
     fingerprints: bytes = field(default=b"", repr=False)
+    """On request: a hash and the number of permutations of each combination, 8 bytes each. They serve to count
+    `local_tuples` over partitions; no verdict depends on them."""
+
     arcs: frozenset[Arc] = field(default=frozenset(), repr=False)
+    """On request: the code of the model that a complete exploration has executed."""
+
     unused: tuple[Unused, ...] | None = None
+    """The inputs and messages without any effect. None if not `complete`, or without `System.audit`."""
 
 
 class VerificationError(AssertionError):

@@ -1,6 +1,12 @@
-"""The semantics of a System in plain Python: the successors of one global state."""
+"""The semantics of a System in plain Python: the successors of one global state.
+
+This module defines what a model means, and every engine gets the results of the model's functions through it. The
+functions `execute_*` call the model and validate its answers; `Semantics` caches them and applies the network and the
+scenario.
+"""
 
 import math
+import traceback
 from collections.abc import Iterator
 from functools import cached_property
 from itertools import product
@@ -9,9 +15,12 @@ from typing import Any, NamedTuple
 from raftproof.engine.result import Event, GlobalState
 from raftproof.errors import ModelError
 from raftproof.model import DEFER, FORBID, START, Deliver, Envelope, Network, Process, Send, Step, System, Value
-from raftproof.model.equality import KnownValues
+from raftproof.model.equality import KnownValues, is_standard_module
 from raftproof.model.networks import NETWORKS, Contents, after_drop, after_send, deliverable
 from raftproof.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
+
+LOCATION = "_raftproof_location"
+"""The attribute of an exception that has its file and line."""
 
 
 class Successor(NamedTuple):
@@ -28,12 +37,18 @@ class Successor(NamedTuple):
 
 
 class Move(NamedTuple):
-    """The result of an input for one process under a ghost."""
+    """The result of an input for one process under a ghost. It does not depend on the other processes."""
 
     event: Event
     step: Step | None
+    """None if the process raised `error`, or for a loss."""
+
     ghost: Value = None
+    """The ghost after the step."""
+
     envelopes: tuple[Envelope, ...] = ()
+    """The messages that the step sends."""
+
     error: Exception | None = None
 
 
@@ -52,11 +67,18 @@ class Semantics:
         self._may_lose = may_lose(system)
         self._pids = range(len(system.processes))
         self._max_cached = max_cached
-        behaviours = [id(process) for process in system.processes]
-        self.same_process = [behaviours.index(behaviour) for behaviour in behaviours]
+        objects = [id(process) for process in system.processes]
+        self.same_process = [objects.index(each) for each in objects]
+        """For each pid, the first pid with the same process object. Such pids share their cached results."""
+
+        # The keys are plain tuples, because a lookup is the most frequent operation of a search.
         self.cached_inputs: dict[tuple[int, Value], tuple[Value, ...]] = {}
+        """By (first pid, state)."""
         self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
+        """By (first pid, state, input)."""
         self.cached_moves: dict[tuple[int, Value, Value, Value], Move | None] = {}
+        """By (pid, state, input, ghost). A scenario sees the pid, so moves are not shared."""
+
         self._states = {first: KnownValues("states") for first in self.same_process}
         self._inputs = {first: KnownValues("inputs") for first in self.same_process}
         self._messages = {link: KnownValues("messages") for link in product(self._states, repeat=2)}
@@ -85,15 +107,20 @@ class Semantics:
         return [(pid, start) for pid, start in enumerate(self.starts) if start.sends or start.outputs]
 
     def add_state(self, pid: int, state: Value) -> None:
+        """Record a state. Raises ModelError if it equals a known one, but is not identical to it."""
         self._states[self.same_process[pid]].add(state)
 
     def add_message(self, envelope: Envelope) -> None:
+        """Do the same for a message."""
         to, sender, message = envelope
         self._messages[self.same_process[to], self.same_process[sender]].add(message)
 
     @property
     def initial_messages(self) -> list[Envelope]:
-        return [envelope for pid, start in enumerate(self.starts) for envelope in self.envelopes(pid, start.sends)]
+        messages: list[Envelope] = []
+        for pid, start in enumerate(self.starts):
+            messages += self.envelopes(pid, start.sends)
+        return messages
 
     def initial(self) -> GlobalState:
         if self._initial is None:
@@ -137,7 +164,8 @@ class Semantics:
         event, step, ghost, envelopes, error = move
         if step is None:
             return Successor(event, None, None, error)
-        pid, processes = event.pid, state.processes
+        pid = event.pid
+        processes = state.processes
         if step.state != processes[pid]:
             processes = (*processes[:pid], step.state, *processes[pid + 1 :])
         if envelopes:
@@ -154,7 +182,8 @@ class Semantics:
         except KeyError:
             if len(self.cached_moves) + len(self.cached_inputs) > self._max_cached:
                 self._clear_caches()
-            move = self.cached_moves[key] = self._new_move(pid, before, input, ghost)
+            move = self._new_move(pid, before, input, ghost)
+            self.cached_moves[key] = move
             return move
 
     def _clear_caches(self) -> None:
@@ -172,9 +201,11 @@ class Semantics:
         if isinstance(step, Exception):
             is_forbidden = scenario is not None and noticing(scenario).forbids(ghost, pid, before, input)
             return None if is_forbidden else Move(event, None, error=step)
-        after = ghost_after(scenario.observe(ghost, pid, before, input, step)) if scenario is not None else None
-        if scenario is not None and after is None:
-            return None
+        after = None
+        if scenario is not None:
+            after = ghost_after(scenario.observe(ghost, pid, before, input, step))
+            if after is None:
+                return None
         return Move(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
 
     def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
@@ -257,7 +288,8 @@ def execute_start(process: Process, pid: int) -> Step:
         step = Step(start.state, tuple(start.sends), tuple(start.outputs)) if isinstance(start, Step) else Step(start)
     except TypeError as error:
         raise ModelError(f"{call_text(process, 'initial', pid)}: {describe(error)}") from error
-    if fault := fault_of(step):
+    fault = fault_of(step)
+    if fault:
         raise ModelError(f"{call_text(process, 'initial', pid)} {fault}")
     return step
 
@@ -289,25 +321,38 @@ def execute_step(process: Process, before: Value, input: Value) -> Step | Except
             return Step(before) if isinstance(input, Deliver) else None
         if step is DEFER:
             return None
-        if isinstance(step, Step) and not (type(step.sends) is type(step.outputs) is tuple):
+        if isinstance(step, Step) and (type(step.sends) is not tuple or type(step.outputs) is not tuple):
             step = Step(step.state, tuple(step.sends), tuple(step.outputs))
     except MemoryError:
         raise
     except Exception as error:
         return without_traceback(error)
-    if fault := fault_of(step):
+    fault = fault_of(step)
+    if fault:
         raise ModelError(f"{call_text(process, 'step', before, input)} {fault}")
     return step
 
 
 def without_traceback(error: Exception) -> Exception:
-    """Return the exception without its traceback.
+    """Return the exception without its traceback; `location_of` still knows its file and line.
 
     A traceback keeps the frames of the search alive, with all their tables.
     """
-    error.__cause__ = error.__context__ = None
+    # The last frame outside the standard library is the one that the user can change. The first is `execute_step`.
+    for frame, line in list(traceback.walk_tb(error.__traceback__))[1:]:
+        if not is_standard_module(frame.f_globals.get("__name__", "")):
+            vars(error)[LOCATION] = f"{frame.f_code.co_filename}:{line}"
+    error.__cause__ = None
+    error.__context__ = None
     return error.with_traceback(None)
 
 
+def location_of(error: Exception) -> str | None:
+    """Return the file and line of an exception that `execute_step` has returned."""
+    location: str | None = vars(error).get(LOCATION)
+    return location
+
+
 def describe(error: BaseException) -> str:
+    """Return an exception as its type and text."""
     return f"{type(error).__name__}: {error}"

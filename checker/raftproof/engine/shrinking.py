@@ -1,160 +1,22 @@
-"""Executes behaviours, and shrinks those that violate a property by leaving out unnecessary events."""
+"""Shrinks a behaviour that violates a property, by leaving out events as long as the violation stays.
+
+`shrink` is the general algorithm, a form of delta debugging; lockstep uses it too. `Shrinker` executes its candidates
+for a model, and `shrink_behaviour` joins the two.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
-from raftproof.engine.behaviour import MAX_CACHED, Execution, Kinds, Taken, kind_of
-from raftproof.engine.monitor import ARGUMENTS, Evaluator, Monitor
-from raftproof.engine.result import Counterexample, Event, GlobalState
-from raftproof.engine.semantics import Semantics, Successor, describe
-from raftproof.model import START, Deliver, Envelope, Kind, Network, Property, Step, System
+from raftproof.engine.behaviour import MAX_CACHED, Execution, InputKinds, Taken, kind_of
+from raftproof.engine.monitor import Evaluator, Monitor
+from raftproof.engine.result import Event
+from raftproof.engine.semantics import Semantics
+from raftproof.model import Envelope, Kind, Property, System
 from raftproof.model.properties import RAISED
 
 E = TypeVar("E")
 Found = TypeVar("Found")
-
-NEVER_TRUE = "the goal is true in no reachable state: is it misspelt?"
-
-
-def execute(semantics: Semantics, events: Sequence[Event]) -> list[Successor] | None:
-    """Execute events until one raises; return None if one of them is not possible."""
-    run = Execution(semantics)
-    executed: list[Successor] = []
-    for event in events:
-        taken = run.take(event)
-        if taken is None or (executed and executed[-1].error):
-            return None
-        step, error = taken.move.step, taken.move.error
-        executed.append(Successor(event, step, None if error else run.state(), error))
-    return executed
-
-
-def first_violation(
-    semantics: Semantics, properties: Sequence[Property], executed: Sequence[Successor]
-) -> tuple[int, str] | None:
-    """Return the first violation as (number of events, property name), None if there is none.
-
-    Checks the `always` properties at every state and step, and whether a step raises.
-    """
-    monitor = Monitor([checked for checked in properties if checked.kind is Kind.ALWAYS])
-    before = semantics.initial()
-    broken = monitor.broken_by_start(semantics.first_steps) or monitor.broken_by_state(before, 0)
-    if broken is not None:
-        return 0, broken
-    for position, ((pid, input, _), step, after, _) in enumerate(executed, 1):
-        if after is None:
-            return position, RAISED
-        if step is not None:
-            broken = monitor.broken_by_step(pid, before.processes[pid], input, step, position)
-        broken = broken or monitor.broken_by_state(after, position)
-        if broken is not None:
-            return position, broken
-        before = after
-    return None
-
-
-class Item(NamedTuple):
-    """An event of a behaviour that is being shrunk.
-
-    `number` identifies the event permanently. If it delivers a message, `source` says who sent it last: event
-    `source[0]`, as its message number `source[1]`.
-    """
-
-    number: int
-    event: Event
-    source: tuple[int, int] | None = None
-
-
-class Shrinker:
-    """Ever shorter behaviours of a system that violate one property.
-
-    Leaving out an event usually affects later ones: terms change, or a message is never sent. So an event that is no
-    longer possible is replaced by a similar one: a message by the one that the same event sent now, an input by the
-    next of its kind. If there is none, the event is left out too.
-    """
-
-    def __init__(self, system: System, properties: Sequence[Property], name: str) -> None:
-        self._semantics = Semantics(system, MAX_CACHED)
-        self._name = name
-        claims = [Evaluator(p) for p in properties if p.name == name and p.kind is Kind.ALWAYS]
-        self._steps = [claim.property for claim in claims if claim.property.over == "step"]
-        self._states = [claim for claim in claims if claim.property.over != "step"]
-        self._starts_broken = Monitor(self._steps).broken_by_start(self._semantics.first_steps) is not None
-
-    def violating(self, items: Sequence[Item]) -> list[Item] | None:
-        """Execute items up to the violation; return the effective ones, None without violation."""
-        run, kinds = Execution(self._semantics), Kinds(self._semantics)
-        sent: dict[tuple[int, int], Envelope] = {}
-        source: dict[Envelope, tuple[int, int]] = {}
-        done: list[Item] = []
-        if self._starts_broken or not self._holds(run):
-            return done
-        for item in items:
-            taken = self._take(run, kinds, sent, item)
-            if taken is None:
-                continue
-            event, step, _, envelopes, error = taken.move
-            item = Item(item.number, event, source.get(event.envelope) if event.envelope else None)
-            for position, envelope in enumerate(envelopes):
-                source[envelope] = (item.number, position)
-                sent[item.number, position] = envelope
-            is_allowed = step is None or all(claim.predicate(taken.before, event.input, step) for claim in self._steps)
-            is_broken = error is not None or not is_allowed or not self._holds(run)
-            if taken.changed or is_broken:
-                done.append(item)
-            if is_broken:
-                return done
-        return None
-
-    def _take(self, run: Execution, kinds: Kinds, sent: dict[tuple[int, int], Envelope], item: Item) -> Taken | None:
-        """Take an event or a similar one; return None if it is impossible or raises unexpectedly."""
-        for event in self._alike(run, kinds, sent, item):
-            taken = run.take(event)
-            if taken is not None and (taken.move.error is None or self._name == RAISED):
-                kinds.taken(taken)
-                return taken
-        return None
-
-    def _alike(
-        self, run: Execution, kinds: Kinds, sent: dict[tuple[int, int], Envelope], item: Item
-    ) -> Iterator[Event]:
-        event = item.event
-        now = sent.get(item.source) if item.source else None
-        if now is not None and now.to == event.pid:
-            yield Event(now.to, Deliver(now.sender, now.message), event.lost)
-        yield event
-        if event.envelope is None:
-            kind = kind_of(event.input)
-            inputs = kinds.of(event.pid, run.processes[event.pid]).get(kind)
-            if inputs:
-                yield Event(event.pid, kinds.next(kind, inputs))
-
-    def _holds(self, run: Execution) -> bool:
-        state = run.judged()
-        for claim in self._states:
-            claim.forget(MAX_CACHED)
-            if not claim.is_true_everywhere(state):
-                return False
-        return True
-
-
-def shrink_behaviour(
-    semantics: Semantics, properties: Sequence[Property], name: str, events: Sequence[Event]
-) -> list[Event] | None:
-    """Return a minimal part of the events that still violates the named property, None if they do not violate it.
-
-    Ctrl-C ends the search with the shortest result so far.
-    """
-    shrinker = Shrinker(semantics.system, properties, name)
-    items = shrinker.violating([Item(number, event) for number, event in enumerate(events)])
-    if items is None:
-        return None
-    with suppress(KeyboardInterrupt):
-        for shorter in shrink(items, list, shrinker.violating):
-            items = shorter
-    return [item.event for item in items]
 
 
 def shrink(
@@ -165,81 +27,138 @@ def shrink(
     Tries to leave out large parts first, so it can handle long behaviours. `repeat` executes events and returns the
     behaviour if it still shows the fault; it may leave out events without effect.
     """
-    before = len(events_of(found)) + 1
-    while len(events_of(found)) < before:
-        before = len(events_of(found))
-        for size in [before >> shift for shift in range(1, before.bit_length())] or [1]:
+    while True:
+        length = len(events_of(found))
+        for size in _part_sizes(length):
             end = len(events_of(found))
             while end > 0:
                 start = max(0, end - size)
-                shorter = repeat([*events_of(found)[:start], *events_of(found)[end:]])
-                if shorter is not None and len(events_of(shorter)) < len(events_of(found)):
+                events = events_of(found)
+                shorter = repeat([*events[:start], *events[end:]])
+                if shorter is not None and len(events_of(shorter)) < len(events):
                     found = shorter
                     yield found
                 end = min(start, len(events_of(found)))
+        if len(events_of(found)) == length:
+            return
 
 
-def saturate(semantics: Semantics, events: list[Event]) -> list[Event]:
-    """Append all events that only send something new, until none is left."""
-    run = Execution(semantics)
-    if any(run.take(event) is None for event in events):
-        raise RuntimeError("a behaviour that was explored cannot be executed: this is a bug in the checker")
-    events = list(events)
-    while True:
-        state = run.state()
-        sending = next((s.event for s in semantics.successors(state) if only_sends(state, s)), None)
-        if sending is None:
-            return events
-        events.append(sending)
-        run.take(sending)
+def _part_sizes(length: int) -> list[int]:
+    """Return half of a length, a quarter, and so on down to 1."""
+    return [length >> shift for shift in range(1, length.bit_length())] or [1]
 
 
-def only_sends(before: GlobalState, successor: Successor) -> bool:
-    """Return whether a step changes nothing but the network."""
-    after = successor.state
-    return after is not None and before != after and before[::2] == after[::2]
+def shrink_behaviour(
+    semantics: Semantics, properties: Sequence[Property], name: str, events: Sequence[Event]
+) -> list[Event] | None:
+    """Return a minimal part of the events that still violates the named property, None if they do not violate it.
 
-
-def counterexample(semantics: Semantics, name: str, events: Sequence[Event]) -> Counterexample:
-    """Execute events and return them as a counterexample to the named property."""
-    executed = execute(semantics, events) or []
-    states = [semantics.initial(), *(s.state for s in executed if s.state is not None)]
-    steps: list[Step | None] = [successor.step for successor in executed]
-    raised = executed[-1].error if executed else None
-    return Counterexample(name, tuple(states), tuple(events), tuple(steps), describe(raised) if raised else None)
-
-
-def trapped(found: Counterexample, network: Network, has_goal: bool) -> Counterexample:
-    """Add the explanation that the goal is unreachable from the last state."""
-    loss = "if all messages are lost now, " if network is Network.DUPLICATING else ""
-    return replace(found, explanation=f"{loss}the goal can never be reached again" if has_goal else NEVER_TRUE)
-
-
-def explained(
-    found: Counterexample, properties: Sequence[Property], semantics: Semantics | None = None
-) -> Counterexample:
-    """Add the property's explanation of the last step or state, if it has one.
-
-    Without `semantics`, a violation by the start of a process is not explained.
+    Ctrl-C ends the search with the shortest result so far.
     """
-    claim = next((checked for checked in properties if checked.name == found.violated), None)
-    if claim and claim.over == "step" and not found.events and semantics:
-        return replace(found, explanation=start_text(claim, semantics))
-    if claim is None or claim.explain is None:
-        return found
-    if claim.over != "step":
-        broken = next((each for each in ARGUMENTS[claim.over](found.states[-1]) if not claim.predicate(*each)), None)
-        return replace(found, explanation=claim.explanation(*broken)) if broken else found
-    if not found.steps or found.steps[-1] is None:
-        return found
-    pid, input, _ = found.events[-1]
-    before = found.states[found.length - 1].processes[pid]
-    return replace(found, explanation=claim.explanation(before, input, found.steps[-1]))
+    shrinker = Shrinker(semantics.system, properties, name)
+    shortest = shrinker.violating([NumberedEvent(number, event) for number, event in enumerate(events)])
+    if shortest is None:
+        return None
+    with suppress(KeyboardInterrupt):
+        for shorter in shrink(shortest, list, shrinker.violating):
+            shortest = shorter
+    return [item.event for item in shortest]
 
 
-def start_text(claim: Property, semantics: Semantics) -> str | None:
-    """Return why the start of a process breaks a property of steps."""
-    for pid, start in semantics.first_steps:
-        if not claim.predicate(start.state, START, start):
-            return claim.explanation(start.state, START, start) or f"process {pid} starts with {start}"
-    return None
+class Origin(NamedTuple):
+    """Where a message comes from: the number of the event that sent it, and its position among that event's sends."""
+
+    event_number: int
+    position: int
+
+
+class NumberedEvent(NamedTuple):
+    """An event of a behaviour that is being shrunk."""
+
+    number: int
+    """Its position in the original behaviour, which identifies it while other events are left out."""
+
+    event: Event
+    origin: Origin | None = None
+    """For a delivery or loss: who sent the message last."""
+
+
+class Shrinker:
+    """Executes parts of a behaviour, to see whether they still violate one property.
+
+    Leaving out an event usually affects later ones: terms change, or a message is never sent. So an event that is no
+    longer possible is replaced by a similar one: a message by the one that the same event sent now, an input by the
+    next of its kind. If there is none, the event is left out too.
+    """
+
+    def __init__(self, system: System, properties: Sequence[Property], name: str) -> None:
+        self._semantics = Semantics(system, MAX_CACHED)
+        self._name = name
+        named = [checked for checked in properties if checked.name == name and checked.kind is Kind.ALWAYS]
+        self._step_properties = [checked for checked in named if checked.over == "step"]
+        self._invariants = [Evaluator(checked) for checked in named if checked.over != "step"]
+        self._start_violates = Monitor(self._step_properties).broken_by_start(self._semantics.first_steps) is not None
+
+    def violating(self, items: Sequence[NumberedEvent]) -> list[NumberedEvent] | None:
+        """Execute events up to the violation; return those that had an effect, None if there is no violation."""
+        execution = Execution(self._semantics)
+        if self._start_violates or not self._state_holds(execution):
+            return []
+        kinds = InputKinds(self._semantics)
+        sent: dict[Origin, Envelope] = {}
+        origins: dict[Envelope, Origin] = {}
+        effective: list[NumberedEvent] = []
+        for item in items:
+            taken = self._take_first(execution, _similar_events(item, execution, kinds, sent))
+            if taken is None:
+                continue
+            kinds.taken(taken)
+            event = taken.move.event
+            executed = NumberedEvent(item.number, event, origins.get(event.envelope) if event.envelope else None)
+            for position, envelope in enumerate(taken.move.envelopes):
+                origin = Origin(item.number, position)
+                origins[envelope] = origin
+                sent[origin] = envelope
+            if not (self._step_holds(taken) and self._state_holds(execution)):
+                return [*effective, executed]
+            if taken.changed:
+                effective.append(executed)
+        return None
+
+    def _take_first(self, execution: Execution, events: Iterator[Event]) -> Taken | None:
+        """Take the first possible event. One that raises counts only if an exception is the violation to keep."""
+        for event in events:
+            taken = execution.take(event)
+            if taken is not None and (taken.move.error is None or self._name == RAISED):
+                return taken
+        return None
+
+    def _step_holds(self, taken: Taken) -> bool:
+        move = taken.move
+        if move.step is None:
+            return move.error is None
+        return all(checked.predicate(taken.before, move.event.input, move.step) for checked in self._step_properties)
+
+    def _state_holds(self, execution: Execution) -> bool:
+        state = execution.judged()
+        for invariant in self._invariants:
+            invariant.forget(MAX_CACHED)
+            if not invariant.is_true_everywhere(state):
+                return False
+        return True
+
+
+def _similar_events(
+    item: NumberedEvent, execution: Execution, kinds: InputKinds, sent: dict[Origin, Envelope]
+) -> Iterator[Event]:
+    """Yield the events that may stand for an event of the original behaviour, the best first."""
+    event = item.event
+    sent_now = sent.get(item.origin) if item.origin else None
+    if sent_now is not None and sent_now.to == event.pid:
+        yield Event.delivery(sent_now, lost=event.lost)
+    yield event
+    if event.envelope is None:
+        kind = kind_of(event.input)
+        inputs = kinds.of(event.pid, execution.processes[event.pid]).get(kind)
+        if inputs:
+            yield Event(event.pid, kinds.next(kind, inputs))

@@ -1,4 +1,12 @@
-"""Symmetry: states that differ only in the names of the processes are explored once."""
+"""Symmetry: states that differ only in the names of the processes are explored once.
+
+A *permutation* gives the processes other pids. It exchanges only pids that have the same process object, and the
+model's `permute` applies it to values. The *orbit* of a state is the set of its permutations; a search keeps one of
+them.
+
+A wrong `permute` would hide states, and so give a wrong "holds". Therefore the engines do not trust it: they execute
+steps again under other names (*probes*), and raise AsymmetryError if the result is not the permuted one.
+"""
 
 from collections.abc import Iterator
 from functools import cache
@@ -51,20 +59,33 @@ def groups_of(system: System) -> list[list[int]]:
 def generators(system: System) -> Iterator[Permutation]:
     """Yield permutations from which all others can be composed: an exchange and a rotation in each group."""
     for group in groups_of(system):
-        for cycle in dict.fromkeys((tuple(group[:2]), tuple(group))) if len(group) > 1 else ():
-            moved = dict(zip(cycle, (*cycle[1:], cycle[0]), strict=True))
-            yield tuple(moved.get(pid, pid) for pid in range(len(system.processes)))
+        if len(group) >= 2:
+            yield _rotation(group[:2], len(system.processes))
+        if len(group) >= 3:
+            yield _rotation(group, len(system.processes))
+
+
+def _rotation(pids: list[int], count: int) -> Permutation:
+    """Return the permutation that moves each of the pids to the next, and the last to the first."""
+    moved = dict(zip(pids, [*pids[1:], pids[0]], strict=True))
+    return tuple(moved.get(pid, pid) for pid in range(count))
+
+
+def _is_exchange(permutation: Permutation) -> bool:
+    return sum(pid != to for pid, to in enumerate(permutation)) == 2
 
 
 def permutations_of(system: System) -> Iterator[Permutation]:
     """Yield the permutations that exchange only pids with the same process object. Raises ModelError for too many."""
     groups = groups_of(system)
-    if (count := prod(factorial(len(group)) for group in groups)) > MAX_PERMUTATIONS:
+    count = prod(factorial(len(group)) for group in groups)
+    if count > MAX_PERMUTATIONS:
         raise ModelError(
             f"the processes have {count:,} permutations, more than {MAX_PERMUTATIONS:,}: explore without symmetry"
         )
     for images in product(*map(permutations, groups)):
-        yield tuple(to for _, to in sorted(zip(chain(*groups), chain(*images), strict=True)))
+        moved = dict(zip(chain(*groups), chain(*images), strict=True))
+        yield tuple(moved[pid] for pid in range(len(system.processes)))
 
 
 class Symmetry:
@@ -80,12 +101,12 @@ class Symmetry:
         count = len(system.processes)
         identity = tuple(range(count))
         self._system = system
-        self.is_used = wanted and system.permute is not None and len(set(map(id, system.processes))) < count
+        self.is_used = wanted and system.permute is not None and len(groups_of(system)) < count
         self.permutations = sorted(permutations_of(system)) if self.is_used else [identity]
         self.number_of = {permutation: number for number, permutation in enumerate(self.permutations)}
         self._products: dict[int, list[int]] = {}
-        everything = [*range(1, len(self.permutations))]
-        exchanges = [n for n in everything if sum(pid != to for pid, to in enumerate(self.permutations[n])) == 2]
+        everything = list(range(1, len(self.permutations)))
+        exchanges = [number for number in everything if _is_exchange(self.permutations[number])]
         self.step_probes = everything if tells_steps_apart or len(everything) <= MAX_PROBES else exchanges
         self.probes_all = self.step_probes == everything
         self.generators = list(generators(system)) if self.is_used else []
@@ -98,6 +119,7 @@ class Symmetry:
         return self._products[first]
 
     def value(self, value: Any, permutation: Permutation) -> Any:
+        """Permute the pids in a state, input, message or ghost."""
         if self._system.permute is None or permutation == self.permutations[0]:
             return value
         if isinstance(value, Deliver):
@@ -112,7 +134,7 @@ class Symmetry:
         return Event(permutation[event.pid], self.value(event.input, permutation), event.lost)
 
     def state(self, state: GlobalState, permutation: Permutation) -> GlobalState:
-        """Rename the processes in a global state: the state of pid i becomes that of pid permutation[i]."""
+        """Permute the processes in a global state: the state of pid i becomes that of pid permutation[i]."""
         processes = tuple(self.value(state.processes[pid], permutation) for pid in inverse(permutation))
         network = self._contents(state.network, permutation)
         return GlobalState(processes, network, self.value(state.ghost, permutation))
@@ -130,23 +152,23 @@ class Symmetry:
                 )
 
     def verify_initial(self, initial: GlobalState) -> None:
-        """Raise ModelError unless the initial state is the same under every permutation."""
+        """Raise AsymmetryError unless the initial state is the same under every permutation."""
         if any(self.state(initial, self.permutations[number]) != initial for number in self.step_probes):
             self.refuse("the processes start differently")
 
     def verify_inputs(self, pid: int, local: Value, inputs: tuple[Value, ...]) -> None:
-        """Raise ModelError unless a renamed process has the same inputs, renamed."""
+        """Raise AsymmetryError unless a permuted process has the same inputs, permuted."""
         for permutation in [self.permutations[number] for number in self.step_probes]:
             renamed = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
             if renamed != {self.value(input, permutation) for input in inputs}:
                 self.refuse(f"process {pid} in {local!r} has other inputs than its permutations")
 
     def refuse(self, text: str) -> NoReturn:
-        """Raise ModelError: the processes are not interchangeable."""
+        """Raise AsymmetryError: the processes are not interchangeable."""
         raise AsymmetryError(f"{text}; {REMEDY}")
 
     def is_renamed(self, step: Step | None, permutation: Permutation, renamed: Step | None) -> bool:
-        """Return whether the second step is the renamed first one, ignoring irrelevant order."""
+        """Return whether the second step is the permuted first one, ignoring irrelevant order."""
         if step is None or renamed is None:
             return step is renamed
         sends = tuple([Send(permutation[to], self.value(message, permutation)) for to, message in step.sends])

@@ -71,6 +71,7 @@ def is_identical(one: Any, other: Any) -> bool:
 
 @cache
 def comparison_for(kind: type) -> Comparison:
+    """Return the function that compares two values of a type. It is cached, because every step comes here."""
     if kind in (int, bool, str, bytes):
         return operator.eq
     if issubclass(kind, enum.Enum | type | FunctionType | ModuleType):
@@ -96,8 +97,12 @@ def has_data_in_attributes(kind: type) -> bool:
 
 def is_standard(definition: Any) -> bool:
     """Return whether a class or function belongs to the standard library."""
+    return is_standard_module(str(definition.__module__))
+
+
+def is_standard_module(name: str) -> bool:
     # Code that is run by `exec` has the module "builtins", and classes that are made at run time have "types".
-    package = str(definition.__module__).partition(".")[0]
+    package = name.partition(".")[0]
     return package in sys.stdlib_module_names and package not in ("builtins", "types")
 
 

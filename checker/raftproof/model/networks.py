@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from typing import Any
 
-from raftproof.model import Envelope, Network
+from raftproof.model.system import Envelope, Network
 
 Contents = frozenset[Any]
 """A network as a value; see `raftproof.engine.result.GlobalState`."""
@@ -57,9 +57,9 @@ class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
         return [Envelope(to, sender, messages[0]) for (to, sender), messages in self.items()]
 
     def drop(self, envelope: Envelope) -> bool:
-        _, *rest = self.pop(envelope[:2])
+        _, *rest = self.pop(envelope.link)
         if rest:
-            self[envelope[:2]] = tuple(rest)
+            self[envelope.link] = tuple(rest)
         return True
 
     def send(self, envelopes: tuple[Envelope, ...]) -> bool:
@@ -85,14 +85,21 @@ def in_flight(network: Network, contents: Contents) -> list[Envelope]:
     items = sorted(contents, key=repr)
     if network is Network.FIFO:
         return [Envelope(to, sender, message) for (to, sender), messages in items for message in messages]
-    return [envelope for envelope, count in items for _ in range(count)] if network is Network.UNORDERED else items
+    if network is Network.UNORDERED:
+        return [envelope for envelope, count in items for _ in range(count)]
+    return items
 
 
 def size(network: Network, contents: Contents) -> int:
     """Return the number of messages in flight."""
     if network is Network.DUPLICATING:
         return len(contents)
-    return sum(held if network is Network.UNORDERED else len(held) for _, held in contents)
+    if network is Network.UNORDERED:
+        return sum(count for _, count in contents)
+    return sum(len(messages) for _, messages in contents)
+
+
+# The same operations on values. A set is its own value, so it needs no conversion.
 
 
 def deliverable(network: NetworkClass, contents: Contents) -> Iterable[Envelope]:

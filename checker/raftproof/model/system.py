@@ -39,6 +39,11 @@ class Envelope(NamedTuple):
     sender: int
     message: Value
 
+    @property
+    def link(self) -> tuple[int, int]:
+        """The receiver and the sender. A FIFO network has one queue for each link."""
+        return self.to, self.sender
+
 
 UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
 
@@ -128,15 +133,22 @@ class UnknownStep(Step):
     def _refuse(self, *_: Any) -> NoReturn:
         raise LookupError("the process raised, so there is no step")
 
-    state = sends = outputs = property(_refuse)
-    __iter__ = __getitem__ = __eq__ = __ne__ = __hash__ = _refuse
+    state = property(_refuse)
+    sends = property(_refuse)
+    outputs = property(_refuse)
+    __iter__ = _refuse
+    __getitem__ = _refuse
+    __eq__ = _refuse
+    __ne__ = _refuse
+    __hash__ = _refuse
 
 
 class NoticeEverything(NoticingScenario):
     """A plain scenario in two parts: the notice is the whole step."""
 
     def __init__(self, scenario: Scenario) -> None:
-        self._scenario, self.initial = scenario, scenario.initial
+        self._scenario = scenario
+        self.initial = scenario.initial
 
     def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
         return pid, before, input, step
@@ -146,35 +158,45 @@ class NoticeEverything(NoticingScenario):
 
 
 def noticing(scenario: Scenario) -> NoticingScenario:
+    """Return any scenario in two parts, so that the engines need to know only that form."""
     return scenario if isinstance(scenario, NoticingScenario) else NoticeEverything(scenario)
 
 
 @dataclass(frozen=True)
 class System:
-    """A closed system of processes; pids are the positions in `processes`.
-
-    `lossy` says whether UNORDERED and FIFO networks may drop messages. A FIFO network drops only the head of a
-    queue: any other loss is equivalent to a later loss of the head. DUPLICATING networks always may.
-
-    `permute(value, permutation)` renames the pids in a state, input, message or ghost: pid i becomes permutation[i].
-    Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
-    to permutation.
-
-    `summarize(summary, state)` is for merging mode. It returns the summary of a process that has entered a state; at
-    the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
-    cannot cause a wrong verdict. `permute` must rename summaries too.
-
-    With `audit`, a complete exploration is followed by a search for mistakes in the model: it lists the inputs and
-    messages without an effect, and verifies `permute` under the permutations that the exploration did not try.
-    """
+    """A closed system of processes. Raises ModelError if a part is invalid."""
 
     processes: Sequence[Process]
+    """The pid of a process is its position. One object may serve several pids."""
+
     network: Network = Network.DUPLICATING
+
     lossy: bool = True
+    """Whether UNORDERED and FIFO networks may drop messages; a DUPLICATING one always may. A FIFO network drops only
+    the head of a queue: any other loss is equivalent to a later loss of the head."""
+
     scenario: Scenario | None = None
+
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
+    """`permute(value, permutation)` replaces each pid i in a state, input, message or ghost by permutation[i].
+
+    Providing it declares pids with the same process object interchangeable, so that the checker may explore states up
+    to permutation.
+    """
+
     summarize: Callable[[Any, Any], Value] | None = None
+    """For merging mode: `summarize(summary, state)` returns the summary of a process that has entered a state.
+
+    At the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
+    cannot cause a wrong verdict. `permute` must permute summaries too.
+    """
+
     audit: bool = True
+    """Whether to look for mistakes in the model after a complete exploration.
+
+    The audit lists the inputs and messages without an effect, and verifies `permute` under the permutations that the
+    exploration did not try.
+    """
 
     @property
     def loses_messages(self) -> bool:
@@ -195,6 +217,5 @@ class System:
         if self.scenario is not None and self.scenario.initial is None:
             raise ModelError("a scenario's ghost cannot be None; begin with () instead")
         if not isinstance(self.network, Network):
-            raise ModelError(
-                f"network must be one of {', '.join(f'Network.{each.name}' for each in Network)}, not {self.network!r}"
-            )
+            names = ", ".join(f"Network.{each.name}" for each in Network)
+            raise ModelError(f"network must be one of {names}, not {self.network!r}")

@@ -19,10 +19,10 @@ from raftimpl.core.types import RaftError, Role
 from raftproof.budget import Budget, Limits, Progress
 from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
+from raftproof.engine.counterexamples import only_sends
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
-from raftproof.engine.shrinking import only_sends
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftproof.raft.bounds import Bounds, counted
 from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest
@@ -77,7 +77,7 @@ class UnfinishedError(Exception):
     """An exploration ended before it had an answer; the text says why."""
 
 
-class CarefulProcess(RaftProcess):
+class NonRaisingProcess(RaftProcess):
     """A server that skips steps in which the core raises. Only broken variants have such steps."""
 
     def inputs(self, node: Node) -> Iterable[ModelInput]:
@@ -91,7 +91,7 @@ class CarefulProcess(RaftProcess):
             return DEFER
 
 
-class Survivor(CarefulProcess):
+class Survivor(NonRaisingProcess):
     """A server after the failure, or FAILED. `bounds` are those of the run before."""
 
     def inputs(self, node: Node | None) -> Iterable[ModelInput]:
@@ -353,7 +353,7 @@ class Explorer:
     def _run(self, bounds: Bounds) -> "CoveringSearch":
         from raftproof.engine.covering.search import CoveringSearch  # importing compiled code is slow
 
-        system = raft_system(bounds, self._variant, CarefulProcess)
+        system = raft_system(bounds, self._variant, NonRaisingProcess)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
         run = CoveringSearch(system, (), SearchOptions(Limits(max_seconds=left), self._progress))
         run.run()

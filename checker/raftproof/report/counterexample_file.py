@@ -7,8 +7,8 @@ import msgspec
 
 from raftimpl.core.types import Receive
 from raftproof.engine import Counterexample, Event
+from raftproof.engine.counterexamples import counterexample, execute, explained, first_violation
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, execute, explained, first_violation
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file
 from raftproof.model import Deliver

@@ -161,7 +161,7 @@ def event_lines(found: Counterexample, labels: Labels, ghost: bool = False) -> I
 def changes(found: Counterexample, number: int, labels: Labels) -> list[str]:
     """Return the changes of event `number` (from 1), or the exception that it raised."""
     if number >= len(found.states):
-        return [f"raises {found.error}"]
+        return [f"raises {found.error}", *([f"at {found.error_location}"] if found.error_location else [])]
     pid = found.events[number - 1].pid
     return labels.changes(found.states[number - 1].processes[pid], found.states[number].processes[pid])
 

@@ -9,11 +9,11 @@ from hypothesis import strategies as st
 from raftproof import Network, Property, System, check
 from raftproof.budget import Limits
 from raftproof.engine import GlobalState
+from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import execute, first_violation
 from tests.conftest import cases
 from tests.support.models import tables
 

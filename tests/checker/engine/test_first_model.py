@@ -67,6 +67,24 @@ def test_errors_name_the_model(process: Mine, message: str, mode: Mode) -> None:
     assert message in str(raised.value)
 
 
+@pytest.mark.parametrize("mode", MODES)
+def test_a_step_without_return_is_vacuous(mode: Mode) -> None:
+    result = check(alone(Mine(lambda *_: None)), [always("Small", lambda state: state < 5)], mode=mode)
+    assert result.verdict == "vacuous"
+    assert "does `step` return its Step?" in " ".join(describe(result).split())
+
+
+@pytest.mark.parametrize("mode", MODES)
+def test_an_exception_in_a_step_has_its_file_and_line(mode: Mode) -> None:
+    def step(state: int, input: str) -> Step:
+        return Step(replace(state))  # it raises in the standard library
+
+    result = check(alone(Mine(step)), [], mode=mode)
+    location = f"{__file__}:{step.__code__.co_firstlineno + 1}"
+    assert result.counterexample.error_location == location
+    assert location in describe(result)
+
+
 @pytest.mark.parametrize("mode", ["exact", "reference"])
 def test_a_misspelt_goal(mode: Mode) -> None:
     result = check(alone(Mine()), [recoverable("Done", lambda state: state == "dnoe")], mode=mode)

@@ -281,7 +281,7 @@ def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.Monk
     def expire(*_: Any) -> None:
         raise LimitError("max_seconds=1")
 
-    monkeypatch.setattr(liveness, "WATCH_EVERY", 1)
+    monkeypatch.setattr(liveness, "VISITS_PER_BUDGET_CHECK", 1)
     monkeypatch.setattr(Budget, "require_within_limits", expire)
     result = check(System([Moves("ab")]), [eventually("p", "z".__eq__)])
     assert (result.verdict, result.properties[0].verdict) == ("inconclusive", "inconclusive")

@@ -30,8 +30,10 @@ REMEDY = (
 )
 
 ATOMS = frozenset({int, bool, str, bytes, type(None)})
+"""Types that contain no set."""
 
 Answer = Step | Exception | None
+"""A result of `execute_step`."""
 
 
 class Observation(NamedTuple):
@@ -46,11 +48,16 @@ class Observation(NamedTuple):
 
 
 class Answers(NamedTuple):
-    """Calls of a model, by (pid, state), by (pid, state, input), and by its scenario."""
+    """The calls that a search has made to a model. Their results are cached in its `Semantics`."""
 
     inputs: Sequence[tuple[int, Value]]
+    """Calls of `Process.inputs`, as (pid, state)."""
+
     steps: Sequence[tuple[int, Value, Value]]
+    """Calls of `Process.step`, as (pid, state, input)."""
+
     observations: Sequence[Observation]
+    """Calls of the scenario."""
 
     def first(self, count: int | None) -> "Answers":
         """Return at most `count` calls of each function."""
@@ -59,22 +66,24 @@ class Answers(NamedTuple):
 
 def remembered(semantics: Semantics) -> Answers:
     """Return all cached calls of a system without symmetry."""
-    observations = [
-        Observation(ghost, pid, before, input, step, move.ghost if move else None)
-        for (pid, before, input, ghost), move in semantics.cached_moves.items()
-        if semantics.system.scenario is not None and isinstance(step := semantics.step(pid, before, input), Step)
-    ]
+    observations = []
+    if semantics.system.scenario is not None:
+        for (pid, before, input, ghost), move in semantics.cached_moves.items():
+            step = semantics.step(pid, before, input)
+            if isinstance(step, Step):
+                observations.append(Observation(ghost, pid, before, input, step, move.ghost if move else None))
     return Answers(list(semantics.cached_inputs), list(semantics.cached_steps), observations)
 
 
 def verify_deterministic(semantics: Semantics, answers: Answers, variables: Variables) -> None:
     """Repeat all calls. Raises ModelError if a result differs."""
     repetition = Repetition(semantics)
-    calls = 1 + sum(map(len, answers))
+    calls = 1 + len(answers.inputs) + len(answers.steps) + len(answers.observations)
     for _ in range(max(1, MIN_CALLS // calls)):
         repetition.verify_starts()
         repetition.verify(answers)
-    if changes := list(variables.changes()):
+    changes = list(variables.changes())
+    if changes:
         verify_independent(repetition, answers, changes)
 
 
@@ -86,7 +95,8 @@ def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequ
             change.reset()
 
     try:
-        repetition.verify(answers.first(MAX_COPIED_ITEMS // sum(change.size for change in changes)), reset)
+        items_per_reset = sum(change.size for change in changes)
+        repetition.verify(answers.first(MAX_COPIED_ITEMS // items_per_reset), reset)
     except ModelError as error:
         reset()  # otherwise the next search would begin with the changed variables, and notice nothing
         names = ", ".join(dict.fromkeys(map(str, changes)))
@@ -99,13 +109,15 @@ class Repetition:
     """Repeats the calls of a model's functions, and compares the results."""
 
     def __init__(self, semantics: Semantics) -> None:
-        self._semantics, self._system = semantics, semantics.system
+        self._semantics = semantics
+        self._system = semantics.system
         self._reversed: dict[Value, Value] = {}
 
     def verify_starts(self) -> None:
         # Last process first: a process object that several pids share must not remember the last pid.
         for pid, process in reversed([*enumerate(self._system.processes)]):
-            first, again = self._semantics.starts[pid], execute_start(process, pid)
+            first = self._semantics.starts[pid]
+            again = execute_start(process, pid)
             if not self._is_same(first, again):
                 raise ModelError(
                     f"process {pid} starts in {text_of(first)} at the first call, in {text_of(again)} at the second: "
@@ -119,7 +131,8 @@ class Repetition:
             self.verify_result(pid, before, input, self._semantics.step(pid, before, input))
         for pid, state in reversed(answers.inputs):
             prepare()
-            known, inputs = self._semantics.inputs(pid, state), execute_inputs(self._system.processes[pid], state)
+            known = self._semantics.inputs(pid, state)
+            inputs = execute_inputs(self._system.processes[pid], state)
             if known != inputs and frozenset(known) != frozenset(inputs):
                 raise ModelError(
                     f"process {pid} in {state!r} has the inputs {known} at the first call, {inputs} at the second: "
@@ -200,7 +213,9 @@ def in_reverse(value: Any) -> Any:
 
 
 def with_fields(value: Any, fields: dict[str, Any], replace: Any) -> Any:
-    changed = {name: new for name, old in fields.items() if (new := in_reverse(old)) is not old}
+    """Return a record with `in_reverse` applied to its fields; the same record if that changes none."""
+    reversed_fields = {name: in_reverse(field) for name, field in fields.items()}
+    changed = {name: field for name, field in reversed_fields.items() if field is not fields[name]}
     return replace(value, **changed) if changed else value
 
 

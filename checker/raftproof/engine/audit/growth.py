@@ -1,21 +1,31 @@
-"""Recognizes a network that grows without bound, so that a search ends before the memory does."""
+"""Recognizes a network that grows without bound, so that a search ends before the memory does.
 
-from collections.abc import Callable
+A process that may resend a message forever gives a multiset or a queue endless states. The symptom is that the search
+grows, but finds no new combination of process states. Some finite models have that symptom too, so the detector then
+looks for evidence: a loop that only adds messages.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
 from raftproof.budget import LimitError, Limits
 from raftproof.engine.behaviour import Execution
-from raftproof.engine.result import Event
+from raftproof.engine.counterexamples import counterexample
+from raftproof.engine.result import Event, GlobalState
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample
 from raftproof.model import Network
 from raftproof.model.networks import size
 
-MIN_STATES, MIN_LEVELS, FACTOR = 1_000, 64, 4
-"""Growth without new combinations after which a search looks for the cause: in states, or in levels."""
+STATES_FACTOR = 4
+MIN_STATES = 1_000
+"""A search *has grown* if it has this factor more states than when last noted, plus this minimum."""
+
+LEVELS_FACTOR = 2
+MIN_LEVELS = 64
+"""It has grown too if the same is true of its depth."""
 
 MAX_SUSPICIONS = 4
-"""After this number of such growths in a row, no loop is needed as evidence."""
+"""After this number of growths without a new combination, no loop is needed as evidence."""
 
 MAX_LOOPS = 300
 """Loops of one path to try, the shortest first."""
@@ -25,8 +35,13 @@ class GrowthDetector:
     """Watches the levels of a breadth-first search. `warning` describes the growth, if it was found."""
 
     def __init__(self, semantics: Semantics, limits: Limits) -> None:
-        self._semantics, self._limits = semantics, limits
-        self._combinations = self._states = self._depth = self._suspicions = 0
+        self._semantics = semantics
+        self._limits = limits
+        self._suspicions = 0
+        # The size of the search when it last grew, or found a new combination.
+        self._combinations = 0
+        self._states = 0
+        self._depth = 0
         self.warning: str | None = None
 
     def on_level(self, combinations: int, states: int, depth: int, fullest: Callable[[], list[Event]]) -> None:
@@ -36,27 +51,46 @@ class GrowthDetector:
         """
         if self.warning or self._semantics.system.network is Network.DUPLICATING:
             return
-        has_grown = states > FACTOR * self._states + MIN_STATES or depth > 2 * self._depth + MIN_LEVELS
-        self._suspicions = self._suspicions + has_grown if combinations == self._combinations else 0
-        if self._suspicions and has_grown and self._is_growing(fullest()):
-            counted = f"{combinations:,} combination{'s' * (combinations != 1)}"
-            self.warning = f"{counted} of process states, messages still growing: bound your resends"
-            if self._limits.max_states is None and self._limits.max_depth is None:
-                raise LimitError("growing network; give max_states or max_depth to explore further")
-        if combinations != self._combinations or has_grown:
-            self._combinations, self._states, self._depth = combinations, states, depth
+        has_grown = (
+            states > STATES_FACTOR * self._states + MIN_STATES or depth > LEVELS_FACTOR * self._depth + MIN_LEVELS
+        )
+        if combinations != self._combinations:
+            self._suspicions = 0
+        elif has_grown:
+            self._suspicions += 1
+            if self._is_growing(fullest()):
+                self._warn(combinations)
+        else:
+            return
+        self._combinations = combinations
+        self._states = states
+        self._depth = depth
+
+    def _warn(self, combinations: int) -> None:
+        noun = "combination" if combinations == 1 else "combinations"
+        self.warning = f"{combinations:,} {noun} of process states, messages still growing: bound your resends"
+        if self._limits.max_states is None and self._limits.max_depth is None:
+            raise LimitError("growing network; give max_states or max_depth to explore further")
 
     def _is_growing(self, events: list[Event]) -> bool:
         """Return whether a part of the events only adds messages, and can be repeated longer than old messages last."""
-        states, network = counterexample(self._semantics, "", events).states, self._semantics.system.network
-        sizes = [size(network, state.network) for state in states]
-        if self._suspicions >= MAX_SUSPICIONS and sizes[-1] > max(sizes[: len(sizes) * 3 // 4], default=0):
+        states = counterexample(self._semantics, "", events).states
+        sizes = [size(self._semantics.system.network, state.network) for state in states]
+        early_sizes = sizes[: len(sizes) * 3 // 4]
+        if self._suspicions >= MAX_SUSPICIONS and sizes[-1] > max(early_sizes, default=0):
             return True  # queues can grow without any loop
-        loops = (
-            (end - length, end)
-            for length in range(1, len(states))
-            for end in range(length, len(states))
-            if sizes[end - length] < sizes[end] and states[end - length][::2] == states[end][::2]
-        )
-        repeated = ([*events[:end], *events[start:end] * (sizes[end] + 2)] for start, end in islice(loops, MAX_LOOPS))
-        return any(all(map(Execution(self._semantics).take, each)) for each in repeated)
+        for start, end in islice(_growing_loops(states, sizes), MAX_LOOPS):
+            repeated = events[:end] + events[start:end] * (sizes[end] + 2)
+            execution = Execution(self._semantics)
+            if all(execution.take(event) for event in repeated):
+                return True
+        return False
+
+
+def _growing_loops(states: Sequence[GlobalState], sizes: Sequence[int]) -> Iterator[tuple[int, int]]:
+    """Yield the start and end of each part of a path that returns to its combination with more messages."""
+    for length in range(1, len(states)):
+        for start in range(len(states) - length):
+            end = start + length
+            if sizes[start] < sizes[end] and states[start].combination == states[end].combination:
+                yield start, end

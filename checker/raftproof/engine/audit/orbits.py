@@ -1,12 +1,12 @@
 """Verifies a symmetry under every permutation, where the search has only tried some of them.
 
-The *orbit* of a call is the set of its permutations. If each call of an orbit gives the renamed result under the
+The *orbit* of a call is the set of its permutations. If each call of an orbit gives the permuted result under the
 generators, it does so under all permutations. This costs as many calls as the orbit has, often far fewer than there are
 permutations.
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.semantics import Semantics, execute_inputs, execute_step, ghost_after
@@ -17,17 +17,26 @@ Call = tuple[Any, ...]
 """A pid, and the values that a function of the model gets."""
 
 
-def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers, guessed: Iterable[Call]) -> None:
-    """Raise ModelError unless every renamed call has the renamed result.
+class Comparison(NamedTuple):
+    """A call and its result, and the result of the same call under a permutation."""
 
-    `guessed` are the deliveries that covering mode has executed in advance, each under only one permutation.
+    call: Call
+    result: Any
+    permutation: Permutation
+    permuted_result: Any
+
+
+def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers, probed_once: Iterable[Call]) -> None:
+    """Raise ModelError unless every permuted call has the permuted result.
+
+    `probed_once` are the deliveries that covering mode has executed in advance, each under only one permutation.
     """
     orbits = Orbits(semantics, symmetry)
     if symmetry.probes_all:
-        orbits.verify_steps(guessed)
+        orbits.verify_steps(probed_once)
         return
     orbits.verify_inputs(answers.inputs)
-    orbits.verify_steps([*answers.steps, *guessed])
+    orbits.verify_steps([*answers.steps, *probed_once])
     orbits.verify_scenario((each.pid, each.before, each.input, each.ghost) for each in answers.observations)
 
 
@@ -42,21 +51,21 @@ class Orbits:
         def inputs_of(pid: int, state: Value) -> frozenset[Value]:
             return frozenset(execute_inputs(self._system.processes[pid], state))
 
-        for (pid, state), inputs, names, renamed in self._pairs(calls, inputs_of):
-            if renamed != {self._symmetry.value(input, names) for input in inputs}:
+        for (pid, state), inputs, permutation, permuted in self._comparisons(calls, inputs_of):
+            if permuted != {self._symmetry.value(input, permutation) for input in inputs}:
                 self._symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
 
     def verify_steps(self, calls: Iterable[Call]) -> None:
-        # The scenario is shown only one of the steps with a notice, so these must share their notice when renamed, too.
-        notices: dict[tuple[Value, Permutation], Value] = {(None, names): None for names in self._symmetry.generators}
-        for (pid, before, input), first, names, second in self._pairs(calls, self._step_and_notice):
+        # The scenario is shown only one of the steps that share a notice, so their permutations must share one too.
+        notices: dict[tuple[Value, Permutation], Value] = {(None, each): None for each in self._symmetry.generators}
+        for (pid, before, input), first, permutation, second in self._comparisons(calls, self._step_and_notice):
             step, notice = first
-            renamed, renamed_notice = second
+            permuted, permuted_notice = second
             if isinstance(step, Exception):
                 continue
-            if isinstance(renamed, Exception) or not self._symmetry.is_renamed(step, names, renamed):
+            if isinstance(permuted, Exception) or not self._symmetry.is_renamed(step, permutation, permuted):
                 self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
-            if notices.setdefault((notice, names), renamed_notice) != renamed_notice:
+            if notices.setdefault((notice, permutation), permuted_notice) != permuted_notice:
                 self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")
 
     def verify_scenario(self, calls: Iterable[Call]) -> None:
@@ -66,8 +75,8 @@ class Orbits:
             assert isinstance(step, Step)
             return ghost_after(self._system.scenario.observe(ghost, pid, before, input, step))
 
-        for (pid, _, input, _), ghost, names, renamed in self._pairs(calls, observe):
-            if renamed != (None if ghost is None else self._symmetry.value(ghost, names)):
+        for (pid, _, input, _), ghost, permutation, permuted in self._comparisons(calls, observe):
+            if permuted != (None if ghost is None else self._symmetry.value(ghost, permutation)):
                 self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")
 
     def _step_and_notice(self, pid: int, before: Value, input: Value) -> tuple[Step | Exception | None, Value]:
@@ -82,10 +91,8 @@ class Orbits:
         except Exception as error:  # a scenario need not be prepared for a delivery that never happens
             return error, None
 
-    def _pairs(
-        self, calls: Iterable[Call], result_of: Callable[..., Any]
-    ) -> Iterator[tuple[Call, Any, Permutation, Any]]:
-        """Yield each call of the orbits with its result, each generator, and the result of the renamed call."""
+    def _comparisons(self, calls: Iterable[Call], result_of: Callable[..., Any]) -> Iterator[Comparison]:
+        """Yield a comparison for each call in the orbits of these calls, and each generator."""
         done: set[Call] = set()
         for first in calls:
             if first in done:
@@ -94,10 +101,10 @@ class Orbits:
             orbit = [first]
             for call in orbit:  # it grows during the loop
                 pid, *values = call
-                for names in self._symmetry.generators:
-                    renamed = (names[pid], *(self._symmetry.value(value, names) for value in values))
-                    if renamed not in results:
-                        results[renamed] = result_of(*renamed)
-                        orbit.append(renamed)
-                    yield call, results[call], names, results[renamed]
+                for permutation in self._symmetry.generators:
+                    permuted = (permutation[pid], *(self._symmetry.value(value, permutation) for value in values))
+                    if permuted not in results:
+                        results[permuted] = result_of(*permuted)
+                        orbit.append(permuted)
+                    yield Comparison(call, results[call], permutation, results[permuted])
             done.update(orbit)

@@ -28,11 +28,15 @@ class Usage:
         self, semantics: Semantics, states: Sequence[tuple[int, Value]], steps: Iterable[tuple[Any, ...]]
     ) -> None:
         self._processes = semantics.system.processes
-        self._offered = {self._kind(pid, input) for pid, state in states for input in semantics.inputs(pid, state)}
+        self._offered: set[Unused] = set()
+        """The kinds of inputs that some state offers."""
         self._sent = set(semantics.initial_messages)
         self._effective: set[Unused] = set()
+        """The kinds of inputs and messages that had an effect."""
         self._states_after: dict[int, dict[Value, set[Value]]] = defaultdict(lambda: defaultdict(set))
+        """By pid and state: that state, and those to which the explored deliveries lead from it."""
         for pid, state in states:
+            self._offered.update(self._kind(pid, input) for input in semantics.inputs(pid, state))
             self._states_after[pid][state].add(state)
         for pid, before, input in steps:
             step = None if input is START else semantics.step(pid, before, input)
@@ -43,10 +47,14 @@ class Usage:
                     self._states_after[pid][before].add(step.state)
 
     def unused(self, skips_deliveries: bool) -> tuple[Unused, ...]:
-        """Return the kinds without any effect. With `skips_deliveries`, as in covering mode, those in doubt are not."""
+        """Return the kinds without any effect.
+
+        Covering mode `skips_deliveries` that have the same effect as others. Then a kind in doubt is not reported.
+        """
         by_kind: dict[Unused, list[Envelope]] = {kind: [] for kind in self._offered}
         for envelope in self._sent:
-            by_kind.setdefault(self._kind(envelope.to, Deliver(envelope.sender, envelope.message)), []).append(envelope)
+            kind = self._kind(envelope.to, Deliver(envelope.sender, envelope.message))
+            by_kind.setdefault(kind, []).append(envelope)
         return tuple(
             kind
             for kind in sorted(by_kind.keys() - self._effective)

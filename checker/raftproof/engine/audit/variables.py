@@ -20,6 +20,7 @@ MAX_DEPTH = 4
 MUTABLE = (dict, list, set, deque, bytearray)
 
 UNSET = object()
+"""The value of a variable that does not exist."""
 
 
 class Namespace(NamedTuple):
@@ -74,13 +75,13 @@ class Variables:
 
     def __init__(self, system: System) -> None:
         seen: set[int] = set()
-        self._first = [
-            (namespace, copy_of(namespace.variables(), MAX_DEPTH + 1))
-            for root in (*system.processes, system.scenario)
-            for namespace in namespaces_of(root, seen, MAX_DEPTH)
-        ]
+        self._first: list[tuple[Namespace, dict[str, Any]]] = []
+        for root in (*system.processes, system.scenario):
+            for namespace in namespaces_of(root, seen, MAX_DEPTH):
+                self._first.append((namespace, copy_of(namespace.variables(), MAX_DEPTH + 1)))
 
     def changes(self) -> Iterator[Change]:
+        """Yield the variables that have changed since this object was created."""
         for namespace, first in self._first:
             last = namespace.variables()
             for name in first | last:
@@ -91,26 +92,32 @@ class Variables:
 
 def namespaces_of(value: Any, seen: set[int], depth: int) -> Iterator[Namespace]:
     """Yield the namespaces of a value and of the values in its variables, except for those that were `seen`."""
-    if not depth or id(value) in seen or isinstance(value, ModuleType | int | str | None):
+    if not depth or value is object or id(value) in seen or isinstance(value, ModuleType | int | str | None):
         return
     seen.add(id(value))
     if is_standard(value if isinstance(value, FunctionType | type) else type(value)):
         return  # resetting a logger or a lock could break it
     if isinstance(value, FunctionType):
         namespaces = list(namespaces_of_function(value))
+    elif isinstance(value, type):
+        namespaces = [Namespace(value, value.__name__), *namespaces_of_classes(value.__mro__[1:], seen)]
     else:
-        namespaces = [] if isinstance(value, type) else [Namespace(value, type(value).__name__)]
-        for base in (value if isinstance(value, type) else type(value)).__mro__[:-1]:
-            if (base is value or id(base) not in seen) and not is_standard(base):
-                seen.add(id(base))
-                namespaces.append(Namespace(base, base.__name__))
+        namespaces = [Namespace(value, type(value).__name__), *namespaces_of_classes(type(value).__mro__, seen)]
     for namespace in namespaces:
         yield namespace
         for inner in namespace.variables().values():
             yield from namespaces_of(inner, seen, depth - 1)
 
 
+def namespaces_of_classes(classes: tuple[type, ...], seen: set[int]) -> Iterator[Namespace]:
+    for each in classes:
+        if each is not object and id(each) not in seen and not is_standard(each):
+            seen.add(id(each))
+            yield Namespace(each, each.__name__)
+
+
 def namespaces_of_function(function: FunctionType) -> Iterator[Namespace]:
+    """Yield the globals that a function names, and the cells of its closure."""
     module = ModuleVariables()
     module.__dict__ = function.__globals__
     yield Namespace(module, function.__module__, function.__code__.co_names)
@@ -129,7 +136,10 @@ def copy_of(value: Any, depth: int = MAX_DEPTH) -> Any:
     if not depth or not isinstance(value, MUTABLE):
         return value
     copied = copy(value)
-    if isinstance(copied, dict | list):
-        for key in list(copied) if isinstance(copied, dict) else range(len(copied)):
+    if isinstance(copied, dict):
+        for key in list(copied):
             copied[key] = copy_of(copied[key], depth - 1)
+    elif isinstance(copied, list):
+        for position in range(len(copied)):
+            copied[position] = copy_of(copied[position], depth - 1)
     return copied

@@ -6,9 +6,9 @@ import numpy as np
 
 from raftproof.engine.bfs.kernels import mark_backwards
 from raftproof.engine.bfs.search import SHARDS, ExactSearch, Found, batches
+from raftproof.engine.counterexamples import counterexample, trapped
 from raftproof.engine.monitor import Evaluator
 from raftproof.engine.result import GlobalState
-from raftproof.engine.shrinking import counterexample, trapped
 from raftproof.engine.tables.columns import Array
 from raftproof.errors import ModelError
 from raftproof.model import Network

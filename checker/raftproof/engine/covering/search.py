@@ -11,11 +11,11 @@ from typing import NamedTuple
 import numpy as np
 
 from raftproof.budget import LimitError
+from raftproof.engine.counterexamples import saturate
 from raftproof.engine.covering import kernels
 from raftproof.engine.covering.kernels import SHARDS
 from raftproof.engine.covering.relevance import Effects, Relevance
 from raftproof.engine.result import Event
-from raftproof.engine.shrinking import saturate
 from raftproof.engine.symmetry import Permutation, compose, inverse
 from raftproof.engine.tables.columns import Array, Column, questions, resized, waiting, with_room
 from raftproof.engine.tables.kernels import CacheMisses

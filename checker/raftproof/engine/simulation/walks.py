@@ -1,4 +1,8 @@
-"""Random walks through systems that are too large to explore; they find violations only."""
+"""Random walks through systems that are too large to explore. They can find violations, but prove nothing.
+
+`simulate` lets a `Simulator` run one `RandomWalk` after another. A walk takes its events from a `Scheduler`, and shows
+each step and state to a `Monitor`. The first walk that violates a property is shrunk to a counterexample.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
@@ -10,21 +14,22 @@ from raftproof.budget import Budget, Limits, Progress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.behaviour import MAX_CACHED, Execution
+from raftproof.engine.counterexamples import counterexample, explained
 from raftproof.engine.monitor import Monitor, require_distinct_names
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, explained, shrink_behaviour
+from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Faults, Scheduler
 from raftproof.errors import UsageError
 from raftproof.model import Kind, Property, Step, System, Value
 from raftproof.model.properties import RAISED
 from raftproof.verdict import Verdict
 
-WATCH_EVERY = 64
+STEPS_PER_BUDGET_CHECK = 64
 
 INTERRUPTED = "interrupted"
 
-MOST_IDLE = 300
+MAX_IDLE_EVENTS = 300
 """A walk ends after this many events in a row that changed nothing."""
 
 Measure = Callable[[GlobalState], Mapping[str, int]]
@@ -34,11 +39,17 @@ Record = Callable[[int, Value, Value, Step], None]
 """Called for each step of a walk with the process, its state before, the input and step."""
 
 
+SimulatedVerdict = Literal["violated", "not violated", "met", "never met"]
+
+
 class Figure(NamedTuple):
     """A figure over all walks: its sum, and its maximum in one walk."""
 
-    total: int
-    greatest: int
+    total: int = 0
+    greatest: int = 0
+
+    def plus(self, other: "Figure") -> "Figure":
+        return Figure(self.total + other.total, max(self.greatest, other.greatest))
 
 
 @dataclass(frozen=True)
@@ -51,40 +62,52 @@ class SimulatedProperty:
 
     name: str
     kind: Kind
-    verdict: Literal["violated", "not violated", "met", "never met"]
+    verdict: SimulatedVerdict
     source: str = ""
     walks: int = 0
 
 
 @dataclass(frozen=True)
 class Simulation:
-    """Result of a simulation.
-
-    The verdict "not violated" is no proof. The verdict is "inconclusive" if the walks were interrupted, or if a limit
-    left no time for a single step.
-
-    - `walks`: walks begun; `ended_early`: those that reached a state where nothing new could happen.
-    - `steps`: all events; `changes`: events that changed anything.
-    - `walk`: number of the walk that found the violation; `walk_seed`: the seed that makes it the first walk.
-    - `found_after`: events of that walk; `counterexample`: the shrunk walk, None after an early Ctrl-C.
-    """
+    """The result of a simulation."""
 
     verdict: Verdict
+    """The verdict "not violated" is no proof. It is "inconclusive" if the walks were interrupted, or if a limit left no
+    time for a single step."""
+
     seed: int
     steps_per_walk: int
     walks: int
+    """Walks that were begun."""
+
     ended_early: int
+    """Walks that reached a state where nothing new could happen."""
+
     steps: int
+    """Events of all walks."""
+
     changes: int
+    """Events that changed anything."""
+
     limit: str | None
     seconds: float
     peak_memory: int
     figures: Mapping[str, Figure]
+    """The results of `measure`."""
+
     properties: tuple[SimulatedProperty, ...]
     counterexample: Counterexample | None = None
+    """The shrunk walk that violates a property; None after an early Ctrl-C."""
+
     walk: int | None = None
+    """The number of that walk, from 1."""
+
     walk_seed: int | None = None
+    """The seed that makes it the first walk."""
+
     found_after: int | None = None
+    """Its number of events before shrinking."""
+
     bounds: dict[str, Any] = field(default_factory=dict)
 
     @property
@@ -110,18 +133,39 @@ def simulate(
 ) -> Simulation:
     """Walk through a system at random until the first violation; judge every state and step.
 
-    Each of the `walks` starts in the initial state and has at most `steps` events. The same seed gives the same walks.
+    Args:
+        system: The model.
+        properties: `always` and `sometimes` properties.
+        seed: The same seed gives the same walks.
+        steps: The greatest number of events in one walk.
+        walks: The number of walks. Each starts in the initial state.
+        faults: The greatest rates of network faults.
+        rates: How often each kind of input is drawn, relative to others; the default is 1. The kind of an input is
+            its type, the kind of the first item of a tuple, or a string itself.
+        measure: Computes figures of a walk from its last state.
+        max_seconds: The time limit for the walks, but not for shrinking a violation.
+        progress: Called a few times a second. `states` counts steps so far, `depth` those of the current walk,
+            `frontier` the remaining walks.
+        bounds: A description of the model's own limits, which is copied to the result.
+        record: Called for each step of the first walk.
 
-    - `rates`: how often each kind of input (see `raftproof.engine.behaviour.kind_of`) is drawn, relative to others;
-      default 1.
-    - `measure`: computes figures of a walk.
-    - `max_seconds`: time limit for the walks, but not for shrinking a violation.
-    - `progress`: called a few times a second. `states` counts steps so far, `depth` those of the current walk,
-      `frontier` the remaining walks.
-    - `record`: called for each step of the first walk. `bounds`: copied to the result.
+    Returns:
+        The verdict and the figures. Ctrl-C ends the walks with the verdict "inconclusive"; while a violation is being
+        shrunk, it returns the shortest one so far.
 
-    Raises UsageError for invalid arguments, and if it finds that the model is not deterministic. Ctrl-C ends the walks
-    with the verdict "inconclusive"; while a violation is being shrink_behaviour, it returns the shortest one so far.
+    Raises:
+        UsageError: An argument is invalid, or a property needs all states.
+        ModelError: The model returns invalid values, or was found not to be deterministic.
+
+    Example:
+        >>> from raftproof import Step, System, always
+        >>> class Counter:
+        ...     def initial(self, pid): return 0
+        ...     def inputs(self, count): return ("up", "down")
+        ...     def step(self, count, input): return Step(count + 1 if input == "up" else count - 1)
+        >>> result = simulate(System([Counter()]), [always("Small", lambda count: count < 3)], seed=1)
+        >>> [event.input for event in result.counterexample.events]
+        ['up', 'up', 'up']
     """
     refuse_unless_valid(properties, seed, steps, walks)
     simulator = Simulator(system, properties, faults or Faults(), rates or {}, measure)
@@ -139,22 +183,24 @@ def simulate(
 
 def joined(earlier: Simulation, later: Simulation) -> Simulation:
     """Return the result of two simulations as one; the earlier has found no violation."""
-    met, figures = {checked.name: checked.walks for checked in earlier.properties}, dict(earlier.figures)
-    for name, (total, greatest) in later.figures.items():
-        before = figures.get(name, Figure(0, 0))
-        figures[name] = Figure(before.total + total, max(before.greatest, greatest))
-    sums = {
-        name: getattr(earlier, name) + getattr(later, name) for name in ("walks", "ended_early", "steps", "changes")
-    }
+    figures = dict(earlier.figures)
+    for name, figure in later.figures.items():
+        figures[name] = figures.get(name, Figure()).plus(figure)
+    met_earlier = {checked.name: checked.walks for checked in earlier.properties}
+    properties = []
+    for checked in later.properties:
+        walks = met_earlier.get(checked.name, 0)
+        properties.append(replace(checked, verdict="met", walks=checked.walks + walks) if walks else checked)
     return replace(
         later,
-        **sums,
         seed=earlier.seed,
-        walk=later.walk and earlier.walks + later.walk,
+        walks=earlier.walks + later.walks,
+        ended_early=earlier.ended_early + later.ended_early,
+        steps=earlier.steps + later.steps,
+        changes=earlier.changes + later.changes,
+        walk=None if later.walk is None else earlier.walks + later.walk,
         figures=figures,
-        properties=tuple(
-            replace(p, verdict="met", walks=p.walks + met[p.name]) if met.get(p.name) else p for p in later.properties
-        ),
+        properties=tuple(properties),
     )
 
 
@@ -187,41 +233,46 @@ class RandomWalk:
         rates: Mapping[Value, float],
     ) -> None:
         self.seed = seed
-        self.run = Execution(semantics)
+        self.execution = Execution(semantics)
         self.monitor = Monitor(properties)
         self.events: list[Event] = []
         self.idle = 0
+        """The number of events since the last one that changed anything."""
         self.changes = 0
         self.record: Record | None = None
-        self._scheduler = Scheduler(semantics.system, self.run, seed, faults, rates)
+        self._scheduler = Scheduler(semantics.system, self.execution, seed, faults, rates)
         self.broken = self.monitor.broken_by_start(semantics.first_steps)
-        self.broken = self.broken or self.monitor.broken_by_state(self.run.judged(), 0)
+        """The name of the violated property, if any."""
+        self.broken = self.broken or self.monitor.broken_by_state(self.execution.judged(), 0)
 
     @property
     def is_at_its_end(self) -> bool:
         """Whether nothing new seems possible."""
-        return self.idle > MOST_IDLE
+        return self.idle > MAX_IDLE_EVENTS
 
     def step(self) -> None:
         """Take one event and judge it; set `broken` if it violates a property."""
         taken = self._scheduler.take()
         if taken is None:
-            self.idle = MOST_IDLE + 1
+            self.idle = MAX_IDLE_EVENTS + 1
             return
         pid, input, _ = taken.move.event
         self.events.append(taken.move.event)
         if taken.move.error is not None:
             self.broken = RAISED
             return
-        self.idle = 0 if taken.changed else self.idle + 1
-        self.changes += taken.changed
+        if taken.changed:
+            self.idle = 0
+            self.changes += 1
+        else:
+            self.idle += 1
         depth = len(self.events)
         if taken.move.step is not None:
             if self.record is not None:
                 self.record(pid, taken.before, input, taken.move.step)
             self.broken = self.monitor.broken_by_step(pid, taken.before, input, taken.move.step, depth)
         if self.broken is None:
-            self.broken = self.monitor.broken_by_state(self.run.judged(), depth)
+            self.broken = self.monitor.broken_by_state(self.execution.judged(), depth)
 
 
 class Simulator:
@@ -239,11 +290,16 @@ class Simulator:
         self._semantics = Semantics(system, MAX_CACHED)
         self._semantics.initial()  # `initial` may set attributes of a process
         self._variables = Variables(system)
-        self._faults, self._rates, self._measure = faults, rates, measure
+        self._faults = faults
+        self._rates = rates
+        self._measure = measure
         self._met: Counter[str] = Counter()
         self._figures: dict[str, Figure] = {}
         self._walk: RandomWalk | None = None
-        self._begun = self._steps = self._changes = self._ended_early = 0
+        self._begun = 0
+        self._steps = 0
+        self._changes = 0
+        self._ended_early = 0
         self.limit: str | None = None
         self.counterexample: Counterexample | None = None
 
@@ -251,31 +307,35 @@ class Simulator:
         """Walk until all is done, a property is violated, or time is up; record the first walk."""
         while self._begun < walks and self.limit is None:
             walk_seed = seed_of_walk(seed, self._begun)
-            self._walk = walk = RandomWalk(self._semantics, self._properties, walk_seed, self._faults, self._rates)
+            walk = RandomWalk(self._semantics, self._properties, walk_seed, self._faults, self._rates)
+            self._walk = walk
             walk.record = record if self._begun == 0 else None
             self._begun += 1
             try:
-                self._go(walk, steps, walks - self._begun, budget)
-            finally:
+                self._take_steps(walk, steps, walks - self._begun, budget)
+            finally:  # after Ctrl-C, the steps so far count too
                 self._count(walk)
             if walk.broken is not None:
-                found = shrink_behaviour(self._semantics, self._properties, walk.broken, walk.events)
-                if found is None:
-                    raise RuntimeError(f"the walk does not violate {walk.broken!r} again: this is a bug in the checker")
-                executed = counterexample(Semantics(self._semantics.system), walk.broken, found)
-                self.counterexample = explained(executed, self._properties, self._semantics)
+                self.counterexample = self._shrunk(walk.broken, walk.events)
                 return
 
+    def _shrunk(self, name: str, events: Sequence[Event]) -> Counterexample:
+        shortest = shrink_behaviour(self._semantics, self._properties, name, events)
+        if shortest is None:
+            raise RuntimeError(f"the walk does not violate {name!r} again: this is a bug in the checker")
+        found = counterexample(Semantics(self._semantics.system), name, shortest)
+        return explained(found, self._properties, self._semantics)
+
     def verify_deterministic(self, max_calls: int | None = None) -> None:
-        """Repeat the cached calls, at most `max_calls` of each function. Raises UsageError."""
+        """Repeat the cached calls, at most `max_calls` of each function. Raises ModelError."""
         answers = remembered(self._semantics).first(max_calls)
         verify_deterministic(self._semantics, answers, self._variables)
 
-    def _go(self, walk: RandomWalk, steps: int, to_come: int, budget: Budget) -> None:
+    def _take_steps(self, walk: RandomWalk, steps: int, walks_left: int, budget: Budget) -> None:
         while len(walk.events) < steps and walk.broken is None and not walk.is_at_its_end:
-            if len(walk.events) % WATCH_EVERY == 0:
+            if len(walk.events) % STEPS_PER_BUDGET_CHECK == 0:
                 so_far = self._steps + len(walk.events)
-                self.limit = budget.limit_reached(so_far, self._changes + walk.changes, len(walk.events), to_come)
+                self.limit = budget.limit_reached(so_far, self._changes + walk.changes, len(walk.events), walks_left)
                 if self.limit is not None:
                     return
                 walk.monitor.forget(MAX_CACHED)
@@ -284,12 +344,12 @@ class Simulator:
     def _count(self, walk: RandomWalk) -> None:
         self._steps += len(walk.events)
         self._changes += walk.changes
-        self._ended_early += walk.is_at_its_end and walk.broken is None
+        if walk.is_at_its_end and walk.broken is None:
+            self._ended_early += 1
         self._met.update(walk.monitor.witness_depth.keys())
         if self._measure is not None:
-            for name, value in self._measure(walk.run.judged()).items():
-                total, greatest = self._figures.get(name, (0, 0))
-                self._figures[name] = Figure(total + value, max(greatest, value))
+            for name, value in self._measure(walk.execution.judged()).items():
+                self._figures[name] = self._figures.get(name, Figure()).plus(Figure(total=value, greatest=value))
 
     def result(self, seed: int, steps: int, seconds: float, bounds: dict[str, Any]) -> Simulation:
         found = self._walk if self._walk is not None and self._walk.broken is not None else None
@@ -310,7 +370,7 @@ class Simulator:
             seconds=seconds,
             peak_memory=peak_memory(),
             figures=self._figures,
-            properties=tuple(self._judged(found.broken if found else None)),
+            properties=tuple(self._property_results(found.broken if found else None)),
             counterexample=self.counterexample,
             walk=self._begun if found else None,
             walk_seed=found.seed if found else None,
@@ -318,17 +378,13 @@ class Simulator:
             bounds=bounds,
         )
 
-    def _judged(self, violated: str | None) -> Iterator[SimulatedProperty]:
+    def _property_results(self, violated: str | None) -> Iterator[SimulatedProperty]:
         for checked in self._properties:
             walks = self._met[checked.name]
             if checked.kind is Kind.SOMETIMES:
-                yield SimulatedProperty(
-                    checked.name, checked.kind, "met" if walks else "never met", checked.source, walks
-                )
+                verdict: SimulatedVerdict = "met" if walks else "never met"
             else:
-                verdict: Literal["violated", "not violated"] = (
-                    "violated" if checked.name == violated else "not violated"
-                )
-                yield SimulatedProperty(checked.name, checked.kind, verdict, checked.source)
+                verdict = "violated" if checked.name == violated else "not violated"
+            yield SimulatedProperty(checked.name, checked.kind, verdict, checked.source, walks)
         if violated == RAISED:
             yield SimulatedProperty(RAISED, Kind.ALWAYS, "violated")

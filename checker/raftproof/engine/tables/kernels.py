@@ -34,7 +34,7 @@ class Local(NamedTuple):
 
 
 OPEN, REACT, OBSERVE, JUDGE, CHANGE, OPTIONS, MOVE, CLOSE = range(8)
-"""Kinds of questions.
+"""InputKinds of questions.
 
 - OPEN, REACT, OBSERVE, JUDGE (for `raftproof.engine.tables.transitions`): the inputs of a node; a delivery; the
   scenario's view of a step; the properties' view of a step.

@@ -14,13 +14,14 @@ from raftproof.budget import Budget, available_cores
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.audit.orbits import verify_symmetric
+from raftproof.engine.counterexamples import counterexample
 from raftproof.engine.jit.kernel import IS_INTERPRETED
 from raftproof.engine.jit.tiering import Compilation, interpreting
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, Event
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, shrink_behaviour
+from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.symmetry import Symmetry
 from raftproof.engine.tables import kernels
 from raftproof.engine.tables.columns import Array, IntegerMap, waiting

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 from raftproof.budget import Progress
 from raftproof.engine import GlobalState, Result, check
-from raftproof.engine.graph import CarefulProcess, without_raising
+from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.model import START, Network, NoticingScenario, Property, Scenario, Send, Step, System, Value, always
@@ -173,7 +173,7 @@ def resumed(system: System, state: GlobalState) -> System:
     def start(pid: int) -> Step:
         return Step(state.processes[pid], tuple(Send(to, message) for to, sender, message in messages if sender == pid))
 
-    processes = [CarefulProcess(process) for process in system.processes]
+    processes = [NonRaisingProcess(process) for process in system.processes]
     for process in processes:
         process.initial = start
     scenario = None if system.scenario is None else ResumedScenario(system.scenario, state.ghost)

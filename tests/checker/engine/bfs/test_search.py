@@ -5,8 +5,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import Network, Property, Result, System, check, recoverable
+from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import execute, first_violation
 from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.monoraft import monoraft

@@ -17,10 +17,11 @@ from raftproof import Deliver, Network, Send, Step, System, always, recoverable,
 from raftproof.budget import Limits
 from raftproof.engine import Event, Faults, shrinking
 from raftproof.engine.behaviour import Execution, kind_of
+from raftproof.engine.counterexamples import counterexample, execute, first_violation
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.semantics import Semantics
-from raftproof.engine.shrinking import counterexample, execute, first_violation, shrink_behaviour
+from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Rng, Scheduler
 from raftproof.engine.simulation.walks import RandomWalk, seed_of_walk
 from raftproof.errors import UsageError
@@ -50,7 +51,7 @@ def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int)
         before = len(walk.events)
         walk.step()
         if len(walk.events) > before:
-            states.append(walk.run.state())
+            states.append(walk.execution.state())
     executed = execute(Semantics(system), walk.events)
     assert executed is not None
     assert [successor.state for successor in executed] == states
@@ -65,7 +66,7 @@ def test_a_walk_meets_only_what_can_be_met(system: System, seed: int) -> None:
         return
     walk = walk_of(system, seed, steps=0)
     for _ in range(40):
-        assert walk.run.state() in reference.parents
+        assert walk.execution.state() in reference.parents
         walk.step()
 
 
@@ -234,7 +235,8 @@ def test_nothing_crosses_a_partition() -> None:
     system = chat(4)
     run = Execution(Semantics(system))
     scheduler = Scheduler(system, run, 1, Faults(), {})
-    scheduler._group, scheduler._until = [True, True, False, False], 500
+    scheduler._side = [True, True, False, False]
+    scheduler._heals_at = 500
     crossing = []
     for now in range(1_000):
         taken = scheduler.take()
@@ -254,7 +256,7 @@ def test_partitions_come_and_go() -> None:
         split = []
         for _ in range(600):
             scheduler.take()
-            split.append(scheduler._group is not None)
+            split.append(scheduler._side is not None)
         spans.add((any(split), all(split[-1:])))
     assert {any_split for any_split, _ in spans} == {True, False}
     assert (True, False) in spans
@@ -280,7 +282,7 @@ def test_inputs_are_drawn_by_kind() -> None:
             return Step((done + 1, others)) if input[1] == done else None
 
     system = System([Numbered()])
-    ends = [walk_of(system, seed, 500).run.processes[0] for seed in range(4)]
+    ends = [walk_of(system, seed, 500).execution.processes[0] for seed in range(4)]
     assert sum(done for done, _ in ends) > 400  # type: ignore[misc]
     assert sum(others for _, others in ends) > 400  # type: ignore[misc]
 

@@ -1,0 +1,139 @@
+"""Turns the events that an engine has found into a `Counterexample`, by executing them again in plain Python.
+
+So the states that a user sees come from the model itself, not from the tables of an engine.
+"""
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from raftproof.engine.behaviour import Execution
+from raftproof.engine.monitor import ARGUMENTS, Monitor
+from raftproof.engine.result import Counterexample, Event, GlobalState
+from raftproof.engine.semantics import Semantics, Successor, describe, location_of
+from raftproof.model import START, Kind, Network, Property
+from raftproof.model.properties import RAISED
+
+NEVER_TRUE = "the goal is true in no reachable state: is it misspelt?"
+
+
+class FirstViolation(NamedTuple):
+    """The property that a behaviour violates first, and the number of events that this takes."""
+
+    length: int
+    name: str
+
+
+def execute(semantics: Semantics, events: Sequence[Event]) -> list[Successor] | None:
+    """Execute events from the initial state; return None if one of them is not possible. Only the last may raise."""
+    execution = Execution(semantics)
+    executed: list[Successor] = []
+    for event in events:
+        taken = execution.take(event)
+        if taken is None or (executed and executed[-1].error):
+            return None
+        move = taken.move
+        executed.append(Successor(event, move.step, None if move.error else execution.state(), move.error))
+    return executed
+
+
+def first_violation(
+    semantics: Semantics, properties: Sequence[Property], executed: Sequence[Successor]
+) -> FirstViolation | None:
+    """Check the `always` properties at every state and step, and whether a step raises."""
+    monitor = Monitor([checked for checked in properties if checked.kind is Kind.ALWAYS])
+    before = semantics.initial()
+    broken = monitor.broken_by_start(semantics.first_steps) or monitor.broken_by_state(before, 0)
+    if broken is not None:
+        return FirstViolation(0, broken)
+    for length, (event, step, after, _) in enumerate(executed, 1):
+        if after is None:
+            return FirstViolation(length, RAISED)
+        if step is not None:
+            broken = monitor.broken_by_step(event.pid, before.processes[event.pid], event.input, step, length)
+        broken = broken or monitor.broken_by_state(after, length)
+        if broken is not None:
+            return FirstViolation(length, broken)
+        before = after
+    return None
+
+
+def saturate(semantics: Semantics, events: list[Event]) -> list[Event]:
+    """Append all events that only send something new, until none is left.
+
+    Covering mode takes such steps at once and does not record them, so its paths need this to be executable.
+    """
+    execution = Execution(semantics)
+    if any(execution.take(event) is None for event in events):
+        raise RuntimeError("a behaviour that was explored cannot be executed: this is a bug in the checker")
+    events = list(events)
+    while True:
+        state = execution.state()
+        sending = next((each.event for each in semantics.successors(state) if only_sends(state, each)), None)
+        if sending is None:
+            return events
+        events.append(sending)
+        execution.take(sending)
+
+
+def only_sends(before: GlobalState, successor: Successor) -> bool:
+    """Return whether a step changes nothing but the network."""
+    after = successor.state
+    return after is not None and after != before and after.combination == before.combination
+
+
+def counterexample(semantics: Semantics, name: str, events: Sequence[Event]) -> Counterexample:
+    """Execute events and return them as a counterexample to the named property."""
+    executed = execute(semantics, events) or []
+    later_states = [successor.state for successor in executed if successor.state is not None]
+    error = executed[-1].error if executed else None
+    return Counterexample(
+        violated=name,
+        states=(semantics.initial(), *later_states),
+        events=tuple(events),
+        steps=tuple(successor.step for successor in executed),
+        error=describe(error) if error else None,
+        error_location=location_of(error) if error else None,
+    )
+
+
+def trapped(found: Counterexample, network: Network, has_goal: bool) -> Counterexample:
+    """Add the explanation that the goal is unreachable from the last state. `has_goal`: whether any state has it."""
+    if not has_goal:
+        return replace(found, explanation=NEVER_TRUE)
+    loss = "if all messages are lost now, " if network is Network.DUPLICATING else ""
+    return replace(found, explanation=f"{loss}the goal can never be reached again")
+
+
+def explained(
+    found: Counterexample, properties: Sequence[Property], semantics: Semantics | None = None
+) -> Counterexample:
+    """Add the property's explanation of the last step or state, if it has one.
+
+    Without `semantics`, a violation by the start of a process is not explained.
+    """
+    violated = next((checked for checked in properties if checked.name == found.violated), None)
+    if violated is None:
+        return found
+    if violated.over == "step" and not found.events and semantics:
+        return replace(found, explanation=_start_explanation(violated, semantics))
+    if violated.explain is None:
+        return found
+    if violated.over != "step":
+        for arguments in ARGUMENTS[violated.over](found.states[-1]):
+            if not violated.predicate(*arguments):
+                return replace(found, explanation=violated.explanation(*arguments))
+        return found
+    if not found.steps or found.steps[-1] is None:
+        return found
+    event = found.events[-1]
+    before = found.states[found.length - 1].processes[event.pid]
+    return replace(found, explanation=violated.explanation(before, event.input, found.steps[-1]))
+
+
+def _start_explanation(violated: Property, semantics: Semantics) -> str | None:
+    """Return why the start of a process breaks a property of steps."""
+    for pid, start in semantics.first_steps:
+        if not violated.predicate(start.state, START, start):
+            return violated.explanation(start.state, START, start) or f"process {pid} starts with {start}"
+    return None
