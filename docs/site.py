@@ -6,10 +6,11 @@ import shlex
 from pathlib import Path
 from typing import Any
 
-import typer
 from mkdocs.structure.files import File
 
-from raftproof.cli.main import main, program
+from raftproof.cli.catalogue import COMMANDS
+from raftproof.cli.help import program_help
+from raftproof.cli.main import main, parser_of
 
 PICTURE = re.compile(r'<picture>\s*<source [^>]* srcset="(.*?)">\s*<img src="(.*?)"(.*?)>\s*</picture>')
 STORY = re.compile(r"```sh\nraftproof (explorer [^`]*--html) (\S+)\n```\n\n```text\n[^`]*```")
@@ -92,12 +93,7 @@ def short(reference: str) -> str:
 
 def commands() -> str:
     """Return the help of each command, as the program prints it."""
-    root: Any = typer.main.get_command(program([]))
-    groups = {name: getattr(command, "commands", None) or {"": command} for name, command in root.commands.items()}
-    parts = []
-    for name, members in groups.items():
-        for member, command in members.items():
-            path = f"raftproof {name} {member}".rstrip()
-            context = command.make_context(path, [], resilient_parsing=True, terminal_width=90)
-            parts.append(f"\n## {path}\n\n```text\n{command.get_help(context)}\n```\n")
-    return "".join(parts)
+    helps = {"raftproof": program_help()}
+    for name, command in COMMANDS.items():
+        helps[f"raftproof {name}"] = parser_of(command).help_text()
+    return "".join(f"\n## {title}\n\n```text\n{text}\n```\n" for title, text in helps.items())

@@ -1,7 +1,8 @@
-"""Read files that the user names, with a size limit and one-line errors."""
+"""Read and write files that the user names, with one-line errors."""
 
 import os
 from pathlib import Path
+from tempfile import TemporaryFile, mkdtemp
 
 from raftproof.errors import UsageError
 
@@ -43,3 +44,46 @@ def open_without_waiting(path: str, flags: int) -> int:
     descriptor = os.open(path, flags | nonblocking)
     os.set_blocking(descriptor, True)
     return descriptor
+
+
+def write_file(path: Path, text: str) -> None:
+    """Write a text file and create its folders. Raises UsageError if that fails."""
+    try:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text, encoding="utf-8", errors="replace")
+    except OSError as error:
+        raise UsageError(f"cannot write {path}: {error.strerror}") from error
+
+
+def require_writable(*targets: str | Path | None) -> None:
+    """Raise UsageError if a file cannot be written. Changes no file.
+
+    Called before a long run, so that its result is not lost.
+    """
+    for path in (Path(target) for target in targets if target not in (None, "-")):
+        try:
+            if path.is_file() or path.is_dir():
+                path.open("a", encoding="utf-8").close()
+            elif not path.exists():  # do not open a pipe: its reader would see the end of the file
+                folder = next(parent for parent in path.parents if parent.exists())
+                TemporaryFile(dir=folder).close()
+        except OSError as error:
+            raise UsageError(f"cannot write {path}: {error.strerror}") from error
+
+
+def require_folder(folder: Path | None, option: str) -> None:
+    """Create the folder of an option. Raises UsageError if no file can be written there."""
+    try:
+        if folder:
+            folder.mkdir(parents=True, exist_ok=True)
+            TemporaryFile(dir=folder).close()
+    except OSError as error:
+        raise UsageError(f"{option}: cannot write to {folder}: {error.strerror}") from error
+
+
+def temporary_folder(prefix: str, option: str) -> Path:
+    """Return a new temporary folder. Raises UsageError, naming the option for another folder, if that fails."""
+    try:
+        return Path(mkdtemp(prefix=prefix))
+    except OSError as error:
+        raise UsageError(f"cannot create a temporary folder: {error}; give {option} DIR") from error

@@ -1,4 +1,8 @@
-"""The options for the bounds of a cluster, which `check`, `simulate` and `vectors` share."""
+"""The options for the bounds of a cluster, which `check`, `simulate`, `explorer` and `vectors` share.
+
+Typer reads options from the signature of a function. `with_bounds` adds these twenty to a signature, so that four
+commands need not repeat them. Each has the name, the type and the default of a field of `Bounds`.
+"""
 
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import Field, fields
@@ -7,59 +11,84 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.cli.options import option
+from raftproof.cli.options import CLUSTER, EVENTS, FEATURES, NETWORK, one_of
+from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
 
-Command = Callable[..., int]
+CommandFunction = Callable[..., int]
 
-HELP = {
-    "servers": "Number of servers.",
-    "terms": "Terms for which elections may start.",
-    "entries": "Client entries appended by all leaders.",
-    "crashes": "Crashes, each followed by a restart.",
-    "reads": "Linearizable reads.",
-    "heartbeats": "Heartbeat timeouts of leaders.",
-    "compactions": "Log compactions: a snapshot replaces entries.",
-    "transfers": "Leadership transfers.",
-    "quorum_timeouts": "Leaders that step down because they hear from no quorum.",
-    "changes": "Membership changes: a server joins or is removed.",
-    "spares": "Additional servers that can join.",
-    "forwarding": "Clients ask any server, not only the leader.",
-    "learners": "Servers also join as learners, which do not vote.",
-    "pre_vote": "Servers start an election only if they would win it, and ignore candidates while they hear a leader.",
-    "torn_steps": "Crashes also happen between two outputs of a step.",
-    "saved_commits": "Servers may also restart with a commit index that they had before.",
-    "batch": "Maximum number of entries in one AppendEntries.",
-    "batch_bytes": "Maximum size of the commands in one AppendEntries. A command has 2 bytes.",
-    "network": "duplicating: messages may be lost, repeated, reordered; unordered; fifo.",
-    "lossy": "Whether unordered and fifo networks may lose messages.",
+BOUND_OPTIONS = {
+    "servers": CLUSTER.option("N", "Number of servers."),
+    "spares": CLUSTER.option("N", "Additional servers that can join."),
+    "terms": CLUSTER.option("N", "Terms for which elections may start."),
+    "entries": EVENTS.option("N", "Client entries, appended by all leaders together."),
+    "crashes": EVENTS.option("N", "Crashes, each followed by a restart."),
+    "reads": EVENTS.option("N", "Linearizable reads."),
+    "heartbeats": EVENTS.option("N", "Heartbeat timeouts of leaders."),
+    "compactions": EVENTS.option("N", "Log compactions: a snapshot replaces entries."),
+    "transfers": EVENTS.option("N", "Leadership transfers."),
+    "quorum_timeouts": EVENTS.option("N", "Leaders that step down because they hear from no quorum."),
+    "changes": EVENTS.option("N", "Membership changes: a server joins or is removed."),
+    "pre_vote": FEATURES.flag(
+        "Servers start an election only if they would win it, and ignore candidates while they hear a leader."
+    ),
+    "forwarding": FEATURES.flag("Clients ask any server, not only the leader."),
+    "learners": FEATURES.flag("Servers also join as learners, which do not vote."),
+    "torn_steps": FEATURES.flag("Crashes also happen between two outputs of a step."),
+    "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),
+    "batch": FEATURES.option("N", "Maximum number of entries in one AppendEntries."),
+    "batch_bytes": FEATURES.option("N", "Maximum size of the commands in one AppendEntries. A command has 2 bytes."),
+    "network": NETWORK.option(
+        "NAME", "duplicating (may repeat, reorder and lose messages), unordered (may reorder them), or fifo."
+    ),
+    "lossy": NETWORK.flag("An unordered or fifo network may lose messages."),
 }
 
 
-def with_bounds(defaults: Mapping[str, Any], without: Collection[str] = ()) -> Callable[[Command], Command]:
-    """Add these options to a command, which receives their values as `**limits`.
+def with_bounds(
+    defaults: Mapping[str, Any], without: Collection[str] = ()
+) -> Callable[[CommandFunction], CommandFunction]:
+    """Add the options to a command, before its own. It receives their values in its last parameter, `**bound_options`.
 
-    `defaults` has those that differ from the defaults of `Bounds`.
+    Args:
+        defaults: The defaults that differ from those of `Bounds`.
+        without: The names of the bounds that make no sense for the command.
     """
 
-    def add_options(command: Command) -> Command:
-        *own, _ = signature(command).parameters.values()
-        wanted = [field for field in fields(Bounds) if field.name in HELP and field.name not in without]
-        options = [parameter(field, defaults.get(field.name, field.default)) for field in wanted]
-        by_keyword = [each.replace(kind=Parameter.KEYWORD_ONLY) for each in (*options, *own)]
-        command.__signature__ = Signature(by_keyword)  # type: ignore[attr-defined]
+    def add_options(command: CommandFunction) -> CommandFunction:
+        fields_by_name = {field.name: field for field in fields(Bounds)}
+        added = [parameter_for(fields_by_name[name], defaults) for name in BOUND_OPTIONS if name not in without]
+        *own, _bound_options = signature(command).parameters.values()
+        parameters = [each.replace(kind=Parameter.KEYWORD_ONLY) for each in (*added, *own)]
+        command.__signature__ = Signature(parameters)  # type: ignore[attr-defined]
         return command
 
     return add_options
+
+
+def parameter_for(field: Field[Any], defaults: Mapping[str, Any]) -> Parameter:
+    value_type: Any = field.type
+    default = defaults.get(field.name, field.default)
+    if isinstance(default, Network):  # `parse_bounds` converts it, with a better error than typer's
+        value_type = str
+        default = default.value
+    annotation = Annotated[value_type | None, BOUND_OPTIONS[field.name]]
+    return Parameter(field.name, Parameter.KEYWORD_ONLY, default=default, annotation=annotation)
+
+
+def parse_bounds(bound_options: Mapping[str, Any], **more: Any) -> Bounds:
+    """Return the bounds with the values of these options, and `more` fields. Raises UsageError."""
+    values = {**bound_options, **more}
+    if "network" in values:
+        values["network"] = parse_network(values["network"])
+    return Bounds(**values)
+
+
+def parse_network(name: str) -> Network:
+    return Network(one_of("network", name, [network.value for network in Network]))
 
 
 def has_bounds(context: typer.Context) -> bool:
     """Return whether the command line names a bound, even with its default value."""
     sources = (context.get_parameter_source(field.name) for field in fields(Bounds))
     return any(source and source.name == "COMMANDLINE" for source in sources)
-
-
-def parameter(field: Field[Any], default: Any) -> Parameter:
-    kind: Any = field.type
-    annotation = Annotated[kind | None, option(HELP[field.name])]
-    return Parameter(field.name, Parameter.POSITIONAL_OR_KEYWORD, default=default, annotation=annotation)

@@ -1,15 +1,33 @@
-"""Exit codes."""
+"""Exit codes. Each has the same meaning in all commands."""
 
+SUCCESS = 0
+VIOLATED = 1
 USAGE_ERROR = 2
 INCONCLUSIVE = 3
-INTERNAL_ERROR = 70
-INTERRUPTED_BY_TYPER = 130
+VACUOUS = 4
+DIFFERS = 5
+INTERNAL_ERROR = 70  # EX_SOFTWARE of sysexits.h
 
 EXIT_CODES = {
-    **dict.fromkeys(("holds", "not violated", "proved", "accept"), 0),
-    **dict.fromkeys(("violated", "refuted", "reject"), 1),
+    "holds": SUCCESS,
+    "proved": SUCCESS,
+    "accept": SUCCESS,
+    "not violated": SUCCESS,
+    "violated": VIOLATED,
+    "refuted": VIOLATED,
+    "reject": VIOLATED,
     "inconclusive": INCONCLUSIVE,
-    "vacuous": 4,
-    "differs": 5,
+    "vacuous": VACUOUS,
+    "differs": DIFFERS,
 }
-"""The exit code for each verdict of all commands."""
+"""The exit code for each verdict."""
+
+MEANINGS = {
+    SUCCESS: "holds, proved or accept; for random runs: not violated, which proves nothing",
+    VIOLATED: "violated, refuted or reject",
+    USAGE_ERROR: "invalid options, configuration or file",
+    INCONCLUSIVE: "inconclusive: a limit was reached, or Ctrl-C",
+    VACUOUS: "vacuous: a situation that should occur never did",
+    DIFFERS: "differs: an implementation leaves the specification, but violates no property",
+    INTERNAL_ERROR: "internal error",
+}

@@ -1,4 +1,4 @@
-"""The program `raftproof`: its commands and its errors."""
+"""The program `raftproof`: find the command, run it, and turn its errors into one line and an exit code."""
 
 import atexit
 import gc
@@ -7,124 +7,173 @@ import os
 import signal
 import sys
 import traceback
-from collections.abc import Callable, Sequence
-from importlib import import_module
-from typing import Annotated, Any
+from collections.abc import Sequence
+from typing import Any
 
 import typer
+from typer.core import TyperCommand
 
-from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, INTERRUPTED_BY_TYPER, USAGE_ERROR
-from raftproof.errors import RaftproofError, UsageError
+from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
+from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
+from raftproof.cli.help import command_help, group_help, program_help
+from raftproof.errors import RaftproofError, UsageError, unknown_name
 from raftproof.version import __version__
 
-ClickException = next(base for base in typer.BadParameter.__mro__ if base.__name__ == "ClickException")
-"""The base of typer's errors for invalid arguments. Its module depends on the version of typer."""
-
-COMMANDS = (
-    "check", "explorer", "simulate", "mutants", "fault-tolerance", "torture", "prove", "replay", "spec", "vectors",
-    "serve", "cluster", "snapshot", "judge",
-)  # fmt: skip
-SUBCOMMANDS = {"judge": ("history", "trace", "lockstep"), "snapshot": ("status", "restore")}
+HELP_OPTIONS = ["-h", "--help"]
 
 MAX_ERROR_LENGTH = 1000
 """Characters of an error message, which may quote a whole file or argument."""
 
-HELP = (
-    "Run a model-checked Raft, and check your own.\n\n"
-    "Exit codes: 0 holds (of simulate: not violated, which proves nothing), proved or accepted, 1 violated, refuted or "
-    "rejected, 2 usage or configuration error, 3 inconclusive (a limit was reached), "
-    "4 vacuous (a situation that should occur never did), 5 differs (a judged implementation, without breaking a "
-    "promise of Raft), 70 internal error."
-)
+INTERRUPTED_IN_TYPER = 130
+"""Typer catches Ctrl-C in a command, and returns this code."""
 
-
-def program(arguments: Sequence[str]) -> typer.Typer:
-    """Return the program with the commands that `arguments` need: some commands load slowly.
-
-    Raises UsageError for arguments with NUL characters.
-    """
-    if any("\0" in argument for argument in arguments):
-        raise UsageError("invalid argument: expected text without NUL")
-    app = typer.Typer(name="raftproof", add_completion=False, pretty_exceptions_enable=False, **group(HELP))
-    app.callback()(options)
-    for name in [name for name in COMMANDS if name in arguments[:1]] or COMMANDS:
-        only_history = list(arguments[:2]) == ["judge", "history"]  # it needs nothing of Raft
-        module = import_module(f"raftproof.cli.{'history' if only_history else name.replace('-', '_')}")
-        if name in SUBCOMMANDS:
-            subcommands = typer.Typer(name=name, **group("" if only_history else module.HELP))
-            for subcommand in ("history",) if only_history else SUBCOMMANDS[name]:
-                add(subcommands, getattr(module, subcommand))
-            app.add_typer(subcommands)
-        else:
-            add(app, getattr(module, name.replace("-", "_")))
-    return app
-
-
-def group(text: str) -> dict[str, Any]:
-    return {"no_args_is_help": True, "rich_markup_mode": None, "help": text}
-
-
-def add(app: typer.Typer, command: Callable[..., int]) -> None:
-    """Add a command. Its summary is the whole first line of its docstring; typer would cut it off."""
-    app.command(short_help=(command.__doc__ or "").partition("\n")[0])(command)
-
-
-def options(version: Annotated[bool, typer.Option("--version", help="Print the version.")] = False) -> None:
-    """Options before the command; `main` handles them."""
+ClickException: Any = next(base for base in typer.BadParameter.__mro__ if base.__name__ == "ClickException")
+"""The base of typer's errors for invalid arguments. Its module depends on the version of typer."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    """Run the program; return its exit code."""
-    prepare_process("".join(sys.argv[1:2]) if arguments is None else None)
+    """Run the program.
+
+    Args:
+        arguments: The command line without the name of the program. By default, it is that of the process.
+
+    Returns:
+        The exit code. Errors are printed on stderr, not raised.
+
+    Example:
+        >>> main(["--version"])  # doctest: +ELLIPSIS
+        raftproof ...
+        0
+    """
+    tolerate_missing_characters()
+    if arguments is None:
+        arguments = sys.argv[1:]
+        prepare_own_process(arguments)
     try:
-        asked = list(sys.argv[1:] if arguments is None else arguments)
-        if asked[:1] == ["--version"]:
-            typer.echo(f"raftproof {__version__}")
-            return 0
-        if asked[:1] == ["serve"]:
-            asked = import_module("raftproof.cli.serve").translate_arguments(asked)
-        code = program(asked)(args=asked, prog_name="raftproof", standalone_mode=False)
-    except (RaftproofError, ChildProcessError) as error:  # the second: a task has lost its workers
+        return dispatch(list(arguments))
+    except RaftproofError as error:
         print_error(str(error))
-        return USAGE_ERROR if isinstance(error, RaftproofError) else INCONCLUSIVE
+        return USAGE_ERROR
+    except ChildProcessError as error:  # a task has lost its workers
+        print_error(str(error))
+        return INCONCLUSIVE
     except KeyboardInterrupt:
-        code = INTERRUPTED_BY_TYPER
+        print_error("interrupted")
+        return INCONCLUSIVE
     except BrokenPipeError:
-        sys.stderr.close()
+        sys.stderr.close()  # otherwise Python reports the error again when it flushes stdout
         return INCONCLUSIVE
     except OSError as error:
-        name = "cannot write the output" if error.filename is None else error.filename
-        return print_error(f"{name}: {error.strerror}")
-    except Exception as error:
-        if isinstance(error, ClickException):
-            describe: Callable[[], str] = getattr(error, "format_message", error.__str__)
-            return print_error(describe())
+        subject = "cannot write the output" if error.filename is None else error.filename
+        print_error(f"{subject}: {error.strerror}")
+        return USAGE_ERROR
+    except Exception:
         traceback.print_exc()
-        print("raftproof: internal error: please report it with the lines above", file=sys.stderr)
+        print_error("internal error: please report it with the lines above")
         return INTERNAL_ERROR
-    if code == INTERRUPTED_BY_TYPER:
-        print("raftproof: interrupted", file=sys.stderr)
-        return INCONCLUSIVE
-    return int(code or 0)
 
 
-def prepare_process(command: str | None) -> None:
-    """Replace characters that the terminal does not have. Let signals stop a server that is still loading."""
+def dispatch(arguments: list[str]) -> int:
+    """Run the command that the arguments name, or print the version or a list of commands."""
+    if any("\0" in argument for argument in arguments):
+        raise UsageError("invalid argument: expected text without NUL")
+    if arguments[:1] == ["--version"]:
+        typer.echo(f"raftproof {__version__}")
+        return SUCCESS
+    if arguments[:1] == ["help"]:
+        arguments = [*arguments[1:], "--help"]
+    group = arguments.pop(0) if arguments and arguments[0] in GROUPS else None
+    if not arguments or arguments[0] in HELP_OPTIONS:
+        typer.echo(group_help(group) if group else program_help())
+        # A script with an empty variable in place of the command must not read "holds".
+        return SUCCESS if arguments else USAGE_ERROR
+    return run_command(find_command(group, arguments[0]), arguments[1:])
+
+
+def find_command(group: str | None, word: str) -> Command:
+    """Return a command of a group, or of the program. Raises UsageError."""
+    if group:
+        known = {command.name.removeprefix(f"{group} "): command for command in commands_in(group)}
+        if word not in known:
+            raise unknown_name(f"{group} command", word, known)
+        return known[word]
+    if word in COMMANDS:
+        return COMMANDS[word]
+    if word.startswith("-"):
+        raise unknown_name("option", word, ["--help", "--version"], "expected a command first; raftproof -h lists them")
+    if word in OTHER_WORDS:
+        raise UsageError(f"unknown command {word!r}: did you mean {OTHER_WORDS[word]!r}?")
+    raise unknown_name("command", word, [*COMMANDS, *GROUPS], "raftproof -h lists all commands")
+
+
+def run_command(command: Command, arguments: list[str]) -> int:
+    parser = parser_of(command)
+    if command.name == "serve":
+        from raftproof.cli.commands.serve import translate_arguments
+
+        arguments = translate_arguments(arguments)
+    try:
+        code = parser.main(arguments, prog_name=f"raftproof {command.name}", standalone_mode=False)
+    except ClickException as error:
+        raise usage_error_of(error, parser) from error
+    if code == INTERRUPTED_IN_TYPER:
+        raise KeyboardInterrupt
+    return int(code or SUCCESS)
+
+
+class CommandParser(TyperCommand):
+    """Typer's parser of a command's arguments, with our help."""
+
+    def help_text(self) -> str:
+        return command_help(str(self.name), self.callback.__doc__ or "", self.params)
+
+    def get_help(self, ctx: Any) -> str:
+        return self.help_text()
+
+
+def parser_of(command: Command) -> CommandParser:
+    """Import a command, and return the parser for its options."""
+    app = typer.Typer(add_completion=False, rich_markup_mode=None)
+    app.command(command.name, cls=CommandParser, context_settings={"help_option_names": HELP_OPTIONS})(command.load())
+    parser = typer.main.get_command(app)
+    assert isinstance(parser, CommandParser)
+    return parser
+
+
+def usage_error_of(error: Any, parser: CommandParser) -> UsageError:
+    """Return an error of typer in the style of our own errors."""
+    if type(error).__name__ == "NoSuchOption":
+        known = [name for parameter in parser.params for name in (*parameter.opts, *parameter.secondary_opts)]
+        options = [name for name in known if name.startswith("-")]
+        advice = f"raftproof {parser.name} -h lists all options"
+        return unknown_name("option", error.option_name, [*options, "--help"], advice)
+    message = error.format_message().removesuffix(".")
+    return UsageError(message[:1].lower() + message[1:])
+
+
+def tolerate_missing_characters() -> None:
+    """Print "?" for characters that the encoding of the terminal lacks, instead of losing the verdict."""
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper):
             stream.reconfigure(errors="replace")
-    for number in (signal.SIGTERM, signal.SIGINT) if command == "serve" else ():
-        signal.signal(number, lambda *_: os._exit(0))
+
+
+def prepare_own_process(arguments: Sequence[str]) -> None:
+    """Change settings of the whole process. Only for a process that ends with the command."""
+    command = arguments[0] if arguments else None
+    if command == "serve":
+        # A server that is still loading has nothing to save. Once it runs, it installs its own handlers.
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, lambda *_: os._exit(SUCCESS))
     if command == "check":
         # The process ends with its search. Collecting gigabytes of small objects first would take a minute.
         gc.disable()
         atexit.register(gc.freeze)
 
 
-def print_error(message: str) -> int:
+def print_error(message: str) -> None:
     line = " ".join(message.split())
     if len(line) > MAX_ERROR_LENGTH:
         half = MAX_ERROR_LENGTH // 2
         line = f"{line[:half]} ... {line[-half:]}"  # the end names the expected value
     print(f"raftproof: {line}", file=sys.stderr)
-    return USAGE_ERROR

@@ -1,88 +1,141 @@
-"""The options of the commands, and functions that read their values."""
+"""The options that several commands share, and functions that parse and validate the values of options."""
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from random import SystemRandom
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any, NamedTuple, TypeVar
 
 import typer
 
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, missing_extra, unknown_name
 
 Name = TypeVar("Name", bound=str)
 
 
-def option(text: str, metavar: str | None = None, *names: str) -> Any:
-    """Return an option with this help text. By default, its name is that of the parameter."""
-    return typer.Option(*names, help=text, metavar=metavar)
+class OptionGroup(NamedTuple):
+    """A heading in the help. Groups appear in the order of their first options in the signature of a command."""
+
+    title: str
+
+    def option(self, metavar: str, text: str, *names: str) -> Any:
+        """Declare an option with a value. By default, its name is that of the parameter."""
+        return typer.Option(*names, help=text, metavar=metavar, rich_help_panel=self.title)
+
+    def flag(self, text: str, *names: str) -> Any:
+        """Declare an option without a value. With the name of the parameter, it also has a negation --no-NAME."""
+        return typer.Option(*names, help=text, rich_help_panel=self.title)
 
 
-ServersOption = Annotated[int, option("Number of servers.")]
+SUBJECT = OptionGroup("Rules and properties")
+CLUSTER = OptionGroup("Bounds: the cluster")
+EVENTS = OptionGroup("Bounds: how often each event may happen")
+FEATURES = OptionGroup("Bounds: features")
+NETWORK = OptionGroup("Bounds: the network")
+LIMITS = OptionGroup("Limits")
+PARALLEL = OptionGroup("Parallel work")
+OUTPUT = OptionGroup("Output")
+
 CandidatesOption = Annotated[
-    str | None, option("Only this server may start an election for this term.", "TERM:SERVER,...")
+    str | None, CLUSTER.option("TERM:SERVER,...", "Only this server may start an election for this term.")
 ]
-MutantOption = Annotated[str | None, option('Check this broken variant; "raftproof mutants" lists them.', "NAME")]
-RulesOption = Annotated[str | None, option("Use this subclass of Raft, such as my_rules:MyRaft.", "MODULE:CLASS")]
-OnlyOption = Annotated[list[str] | None, option("Check only this property (repeatable).", "NAME", "--property")]
-SeedOption = Annotated[int | None, option("Seed of the random choices; by default, a new one.")]
-MaxSecondsOption = Annotated[float | None, option("Stop after this time.")]
-MaxMemoryOption = Annotated[str | None, option("Stop at this memory use, such as 500M.", "SIZE")]
+MutantOption = Annotated[
+    str | None, SUBJECT.option("NAME", "Use a variant with a known bug; `raftproof mutants --list` lists them.")
+]
+RulesOption = Annotated[str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")]
+PropertyOption = Annotated[
+    list[str] | None,
+    SUBJECT.option("NAME", "Check only this property, such as leader-completeness (repeatable).", "--property"),
+]
+MaxSecondsOption = Annotated[float | None, LIMITS.option("SECONDS", "Stop after this time.")]
 RayOption = Annotated[
-    str | None, option("Use a Ray cluster: HOST:PORT, auto, or local[:WORKERS] for a new one here.", "ADDRESS")
+    str | None,
+    PARALLEL.option("ADDRESS", "Use a Ray cluster: HOST:PORT, auto, or local[:WORKERS] for a new one on this machine."),
 ]
-JsonOption = Annotated[str | None, option("Write the result as JSON to a file, or to stdout.", "FILE|-")]
+JsonOption = Annotated[str | None, OUTPUT.option("FILE", 'Write the result as JSON; "-" prints it instead of the text.')]
 SaveOption = Annotated[
-    Path | None, option("Folder for counterexamples: HTML, JSON for replay and explore, ITF, Mermaid.", "DIR")
+    Path | None, OUTPUT.option("DIR", "Save counterexamples here: HTML, JSON for replay and explorer, ITF, Mermaid.")
 ]
 
-UNITS = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
+SEED_HELP = "Seed of the random choices. [default: a new one]"
+
+BYTES_BY_UNIT = {"": 1, "K": 2**10, "M": 2**20, "G": 2**30}
 
 
-def seed_of(given: int | None) -> int:
-    return SystemRandom().randrange(2**32) if given is None else given
+def seed_or_random(seed: int | None) -> int:
+    return SystemRandom().randrange(2**32) if seed is None else seed
 
 
-def one_of(option: str, value: str, names: Iterable[Name]) -> Name:
+def one_of(kind: str, value: str, names: Iterable[Name]) -> Name:
     """Return the name that equals a value. Raises UsageError if there is none."""
     known = list(names)
     for name in known:
         if name == value:
             return name
-    raise UsageError(f"{option} must be one of {', '.join(known)}, not {value!r}")
+    raise unknown_name(kind, value, known)
 
 
-def memory(text: str | None) -> int | None:
+def require_range(option: str, number: int | None, least: int, most: int | None = None) -> None:
+    """Raise UsageError if the option is given, and its number is out of range."""
+    if number is None:
+        return
+    if most is None and number < least:
+        raise UsageError(f"invalid {option} {number}: expected at least {least}")
+    if most is not None and not least <= number <= most:
+        raise UsageError(f"invalid {option} {number}: expected {least} to {most}")
+
+
+def parse_memory(text: str | None) -> int | None:
     """Return a size such as 500M in bytes."""
     if text is None:
         return None
-    read = re.fullmatch(r"(\d{1,12}(?:\.\d{1,9})?)([KMG]?)i?B?", text.strip(), re.IGNORECASE)
-    if not read:
+    size = re.fullmatch(r"(?P<number>\d{1,12}(?:\.\d{1,9})?)(?P<unit>[KMG]?)i?B?", text.strip(), re.IGNORECASE)
+    if not size:
         raise UsageError(f"invalid --max-memory {text!r}: expected a size such as 500M or 2G")
-    return int(float(read[1]) * UNITS[read[2].upper()])
+    return int(float(size["number"]) * BYTES_BY_UNIT[size["unit"].upper()])
 
 
-def numbers(option: str, text: str, pattern: str, example: str) -> list[tuple[int, ...]]:
-    """Return the numbers in each part of a comma-separated text. Raises UsageError for an invalid part."""
-    parts = [re.fullmatch(rf"\s*{pattern}\s*", part, re.ASCII) for part in text.split(",")]
-    if not all(parts):
-        raise UsageError(f"invalid {option} {text!r}: expected a list such as {example}")
-    return [tuple(map(int, part.groups())) for part in parts if part]
+def parse_candidates(text: str | None) -> dict[int, int]:
+    """Return the server that may start elections, by term."""
+    pairs = parse_list("--candidates", text, r"(\d{1,3})\s*:\s*(\d{1,3})", "2:1,3:0") if text else []
+    candidates: dict[int, int] = {}
+    for term, server in pairs:
+        if term in candidates:
+            raise UsageError(f"invalid --candidates {text!r}: a term occurs twice")
+        candidates[term] = server
+    return candidates
 
 
-def candidates(text: str | None) -> dict[int, int]:
-    """Return the servers that may start elections, by term."""
-    pairs = numbers("--candidates", text, r"(\d{1,3})\s*:\s*(\d{1,3})", "2:1,3:0") if text else []
-    chosen = dict[int, int](pairs)  # type: ignore[arg-type]
-    if len(chosen) < len(pairs):
-        raise UsageError(f"invalid --candidates {text!r}: a term occurs twice")
-    return chosen
-
-
-def cut(text: str | None) -> tuple[tuple[int, int], ...]:
-    pairs = numbers("--cut", text, r"(\d{1,3})\s*-\s*(\d{1,3})", "0-1,0-2") if text else []
+def parse_cut(text: str | None) -> tuple[tuple[int, int], ...]:
+    pairs = parse_list("--cut", text, r"(\d{1,3})\s*-\s*(\d{1,3})", "0-1,0-2") if text else []
     return tuple((one, other) for one, other in pairs)
 
 
-def weights(text: str) -> tuple[int, ...]:
-    return tuple(weight for (weight,) in numbers("--weights", text, r"(\d{1,9})", "3,1,1,1"))
+def parse_weights(text: str) -> tuple[int, ...]:
+    return tuple(weight for (weight,) in parse_list("--weights", text, r"(\d{1,9})", "3,1,1,1"))
+
+
+def parse_list(option: str, text: str, pattern: str, example: str) -> list[tuple[int, ...]]:
+    """Return the numbers in each item of a comma-separated list. Raises UsageError if an item does not match."""
+    items = []
+    for item in text.split(","):
+        numbers = re.fullmatch(rf"\s*{pattern}\s*", item, re.ASCII)
+        if not numbers:
+            raise UsageError(f"invalid {option} {text!r}: expected a list such as {example}")
+        items.append(tuple(map(int, numbers.groups())))
+    return items
+
+
+@contextmanager
+def importing_server() -> Iterator[None]:
+    """Raise UsageError if an import in the block needs the extra `server`, and that is not installed.
+
+    Commands import the server only when they run, so that their help needs no extra.
+    """
+    try:
+        yield
+    except ModuleNotFoundError as error:
+        if str(error.name).startswith("raft"):  # a module of our own is missing: a bug
+            raise
+        raise missing_extra("a running server", "server") from error

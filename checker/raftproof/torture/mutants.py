@@ -18,7 +18,7 @@ from raftimpl.server.transport.tcp import TcpTransport
 from raftimpl.store.contents import Steps
 from raftimpl.store.machine import Machine, decode_batch, encode_batch, from_snapshot
 from raftimpl.store.requests import LeaseExpire, Member
-from raftproof.errors import UsageError
+from raftproof.errors import unknown_name
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.rules import split_name, variant_named
 
@@ -260,5 +260,5 @@ def mutant_named(name: str) -> Mutant:
     if split_name(name)[1]:
         return Mutant(name, variant_named(name))
     if name not in MUTANTS:
-        raise UsageError(f"there is no mutant {name!r}; expected one of {', '.join(MUTANTS)}")
+        raise unknown_name("mutant", name, MUTANTS, "raftproof torture --mutant list prints all names")
     return MUTANTS[name]

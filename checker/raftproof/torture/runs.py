@@ -106,6 +106,14 @@ class TortureRun:
         return "inconclusive" if self.findings else "not violated"
 
 
+def verdict_of_runs(runs: Sequence[TortureRun]) -> Verdict:
+    """Return the common verdict of all runs; "inconclusive" if there are none."""
+    verdicts = {run.verdict for run in runs}
+    if "violated" in verdicts:
+        return "violated"
+    return "not violated" if verdicts == {"not violated"} else "inconclusive"
+
+
 def torture(plan: Plan, folder: Path, max_findings: int | None = None) -> TortureRun:
     """Run a cluster, write its files to a folder, and judge them.
 

@@ -8,4 +8,4 @@ import pytest
 @pytest.fixture(autouse=True)
 def without_progress(monkeypatch: pytest.MonkeyPatch) -> None:
     """Never think that it is time for a line of progress."""
-    monkeypatch.setattr("raftproof.cli.output.PLAIN_INTERVAL_SECONDS", math.inf)
+    monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", math.inf)

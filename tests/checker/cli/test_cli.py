@@ -221,10 +221,10 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--servers", "0"], "servers must be from 1 to 9, not 0"),
         (["check", "--servers", "many"], "--servers"),
         (["check", "--mutant", "nonsense"], "there is no mutant 'nonsense'; there are: vote-for-whoever-asks-first"),
-        (["check", "--property", "Nonsense"], "there is no property 'Nonsense'"),
-        (["check", "--mode", "quick"], "--mode must be one of covering, exact, merging, reference, not 'quick'"),
+        (["check", "--property", "Nonsense"], "unknown property 'Nonsense'"),
+        (["check", "--mode", "quick"], "unknown mode 'quick': expected one of covering, exact, merging, reference"),
         (["check", "--mode", "covering", "--network", "fifo"], "covering mode needs a network"),
-        (["check", "--network", "tcp"], "--network"),
+        (["check", "--network", "tcp"], "unknown network 'tcp': expected one of duplicating, unordered, fifo"),
         (["check", "--max-memory", "lots"], "expected a size such as 500M or 2G"),
         (["check", "--max-memory", "9" * 400 + "G"], "expected a size such as 500M or 2G"),
         (["check", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
@@ -234,14 +234,14 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--cut", "0-0"], "server 0 cannot be cut off from itself"),
         (["check", "--no-lossy"], "may always lose messages"),
         (["check", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
-        ([*EXACT, "--graph", "x.svg"], "--graph x.svg: the name has to end in one of .graphml, .dot, .gv"),
-        ([*EXACT, "--graph", "dot"], "--graph dot: the name has to end in one of"),
+        ([*EXACT, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
+        ([*EXACT, "--graph", "dot"], "invalid --graph dot: expected a name that ends in"),
         ([*EXACT[:-2], "--graph", "x.dot"], "--graph needs --mode exact, which visits every state and transition"),
         (["check", "--graph", "x.dot"], "--graph is for one exploration, not for the suite"),
         ([*EXACT[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
         ([*EXACT, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),
         ([*EXACT, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
-        ([*EXACT, "--graph", "x.dot", "--graph-max-states", "0"], "--graph-max-states must be at least 1, not 0"),
+        ([*EXACT, "--graph", "x.dot", "--graph-max-states", "0"], "invalid --graph-max-states 0: expected at least 1"),
         (["simulate", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         (["simulate", "--servers", "10"], "servers must be from 1 to 9, not 10"),
         (["simulate", "--terms", "10000"], "terms must be from 1 to 9999, not 10000"),
@@ -252,12 +252,12 @@ def test_a_counterexample_file_that_is_none(
         (["simulate", "--seed", "x"], "--seed"),
         (["simulate", "--crashes", "0", "--torn-steps"], "torn steps need at least one crash"),
         (["simulate", "--mutant", "nonsense"], "there is no mutant 'nonsense'"),
-        (["simulate", "--property", "Nonsense"], "there is no property 'Nonsense'"),
+        (["simulate", "--property", "Nonsense"], "unknown property 'Nonsense'"),
         (["simulate", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
         (["simulate", "--json", "/proc/none/x.json"], "cannot write"),
         (["mutants", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
-        (["fault-tolerance", "--max-servers", "0"], "--max-servers must be from 1 to 5, not 0"),
-        (["fault-tolerance", "--max-servers", "6"], "--max-servers must be from 1 to 5, not 6"),
+        (["fault-tolerance", "--max-servers", "0"], "invalid --max-servers 0: expected 1 to 5"),
+        (["fault-tolerance", "--max-servers", "6"], "invalid --max-servers 6: expected 1 to 5"),
         (["fault-tolerance", "--max-servers", "many"], "--max-servers"),
         (["fault-tolerance", "--mutant", "nonsense"], "there is no mutant 'nonsense'"),
         (["fault-tolerance", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
@@ -415,7 +415,7 @@ def test_an_internal_error_is_70_and_shows_where(
     def broken(*_: Any) -> None:
         raise RuntimeError("a bug")
 
-    monkeypatch.setattr("raftproof.cli.check.raft_system", broken)
+    monkeypatch.setattr("raftproof.cli.commands.check.raft_system", broken)
     code, _, err = run(SMALL, capsys)
     assert code == 70
     assert "RuntimeError: a bug" in err
@@ -424,9 +424,9 @@ def test_an_internal_error_is_70_and_shows_where(
 
 WITH_FREQUENT_PROGRESS = """
 import sys
-from raftproof.cli import output
+from raftproof.cli import progress
 from raftproof.cli.main import main
-output.PLAIN_INTERVAL_SECONDS = 0.5
+progress.PLAIN_INTERVAL_SECONDS = 0.5
 sys.exit(main())
 """
 
@@ -481,7 +481,7 @@ def test_a_simulation_without_a_seed_tells_which_it_took(capsys: pytest.CaptureF
 
 
 def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr("raftproof.cli.output.PLAIN_INTERVAL_SECONDS", 0.0)
+    monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
     monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
     code, _, err = run(["simulate", "--seed", "1", "--steps", "200", "--walks", "2"], capsys)
     assert code == 0
@@ -512,12 +512,12 @@ def test_ctrl_c_in_mutants_blames_no_mutant(
     def interrupt(*_: Any, **__: Any) -> None:
         raise KeyboardInterrupt
 
-    monkeypatch.setattr("raftproof.cli.output.PLAIN_INTERVAL_SECONDS", 0.0)
-    monkeypatch.setattr("raftproof.cli.output.print", interrupt, raising=False)
+    monkeypatch.setattr("raftproof.cli.progress.PLAIN_INTERVAL_SECONDS", 0.0)
+    monkeypatch.setattr("raftproof.cli.progress.print", interrupt, raising=False)
     monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
     code, out, _ = run(["mutants", "vote-only-once", "half-rounded-down"], capsys)
     assert code == 3
-    assert "Interrupted at vote-only-once: the rows from there on are not decided." in out
+    assert "Interrupted at vote-only-once: the rows from there on are inconclusive." in out
     assert "half-rounded-down" not in out
 
 
@@ -535,7 +535,7 @@ def test_failures_as_json_is_alone_on_stdout(capsys: pytest.CaptureFixture[str])
         "survivors": ["s1 | as at the start"],
         "events": None,
     }
-    assert "failures: the run of 2 servers" in err
+    assert "fault-tolerance: the run of 2 servers" in err
 
 
 @pytest.mark.thorough(but=["half-rounded-up"])
@@ -580,7 +580,7 @@ def test_a_full_disk_is_one_line() -> None:
 
 
 def test_what_cannot_be_opened_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr("raftproof.cli.check.raft_system", lambda *_, **__: Path("/nowhere/x").read_text())
+    monkeypatch.setattr("raftproof.cli.commands.check.raft_system", lambda *_, **__: Path("/nowhere/x").read_text())
     assert run(SMALL, capsys) == (2, "", "raftproof: /nowhere/x: No such file or directory\n")
 
 

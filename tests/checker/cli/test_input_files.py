@@ -36,6 +36,6 @@ def test_a_server_that_is_still_loading_ends_as_asked(number: signal.Signals, tm
     """The signal arrives before any module of the server is loaded."""
     program = (
         "import os, sys; from raftproof.cli.main import main; sys.argv = ['raftproof', 'serve'];"
-        f"main.__globals__['program'] = lambda _: os.kill(os.getpid(), {int(number)}); sys.exit(main())"
+        f"main.__globals__['dispatch'] = lambda _: os.kill(os.getpid(), {int(number)}); sys.exit(main())"
     )
     assert subprocess.run([sys.executable, "-c", program], cwd=tmp_path, check=False).returncode == 0

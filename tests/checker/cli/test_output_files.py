@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from raftproof.cli.main import main
-from raftproof.cli.output import require_writable
+from raftproof.files import require_writable
 from raftproof.errors import UsageError
 
 BAD_REQUESTS = [

@@ -130,7 +130,7 @@ def test_what_z3_does_not_know(capsys: pytest.CaptureFixture[str], monkeypatch: 
 @pytest.mark.parametrize(
     ("arguments", "says"),
     [
-        (["everything"], "there is no proof named 'everything'; there are: all, quorum"),
+        (["everything"], "unknown proof 'everything': expected one of all, quorum"),
         (["--rule", "n"], "--rule is about quorums alone: raftproof prove quorum --rule ..."),
         (["all", "--weights", "1,2"], "--weights is about quorums alone"),
         (["quorum", "--rule", ""], "the rule is empty"),
@@ -162,12 +162,12 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
         Outcome("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
         Outcome("Third", "Three.", "source", "inconclusive", 0.1),
     )
-    monkeypatch.setattr("raftproof.cli.prove.prove_quorums", lambda: outcomes)
+    monkeypatch.setattr("raftproof.cli.commands.prove.prove_quorums", lambda: outcomes)
     code, out, _ = run(["quorum"], capsys)
     assert code == 1
     assert out.splitlines()[-1] == "REFUTED: Second."
     assert "→ indexes [0, 1]" in out
-    monkeypatch.setattr("raftproof.cli.prove.prove_quorums", lambda: (outcomes[0], outcomes[2]))
+    monkeypatch.setattr("raftproof.cli.commands.prove.prove_quorums", lambda: (outcomes[0], outcomes[2]))
     code, out, _ = run(["quorum"], capsys)
     assert (code, out.splitlines()[-1]) == (3, "INCONCLUSIVE: not proved: Third.")
 
@@ -179,7 +179,7 @@ def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypa
         seen.append(not known)
         return SimpleNamespace(outcomes=(Outcome("First", "One.", "source", "proved", 0.1),))
 
-    monkeypatch.setattr("raftproof.cli.prove.prove_raft", prove_raft)
+    monkeypatch.setattr("raftproof.cli.commands.prove.prove_raft", prove_raft)
     assert run(["--cold"], capsys)[0] == 0
     assert run(["raft", "--cold"], capsys)[0] == 0
     assert run(["raft"], capsys)[0] == 0

@@ -74,7 +74,7 @@ def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None
 
 @pytest.fixture
 def short_suite(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.cli.suite.SUITE", SUITE[:2])
+    monkeypatch.setattr("raftproof.raft.selection.SUITE", SUITE[:2])
 
 
 def checked(options: str, capsys: Capture) -> tuple[int, dict[str, Any]]:

@@ -3,7 +3,7 @@
 import subprocess
 import sys
 
-from raftproof.cli.main import COMMANDS
+from raftproof.cli.catalogue import COMMANDS
 from raftproof.version import __version__
 
 PROGRAM = """
@@ -32,7 +32,7 @@ def run(*commands: str) -> subprocess.CompletedProcess[str]:
 def test_help_lists_all_commands() -> None:
     done = run("--help")
     assert (done.returncode, done.stderr) == (0, "")
-    listed = [line.split()[0] for line in done.stdout.partition("Commands:")[2].splitlines() if line.startswith("  ")]
+    listed = [line.split("  ")[1] for line in done.stdout.splitlines() if line.startswith("  ")]
     assert set(COMMANDS) <= set(listed)
 
 
@@ -41,13 +41,13 @@ def test_the_version_loads_no_command() -> None:
     assert (done.returncode, done.stderr) == (0, "")
     *versions, loaded = done.stdout.splitlines()
     assert versions == [f"raftproof {__version__}"] * 3
-    assert loaded.split() == ["exits", "main"]
+    assert loaded.split() == ["catalogue", "exits", "help", "main"]
 
 
 def test_a_mistyped_command_is_one_line() -> None:
     done = run("chekc")
     assert done.returncode == 2
-    assert done.stderr.startswith("raftproof: No such command 'chekc'.")
+    assert done.stderr.startswith("raftproof: unknown command 'chekc': did you mean 'check'?")
     assert done.stderr.count("\n") == 1
 
 
@@ -57,8 +57,8 @@ def test_what_needs_the_extra_says_how_to_install_it() -> None:
     errors = done.stderr.splitlines()
     assert len(errors) == 5
     for error in errors:
-        assert error.startswith("raftproof: a running server needs ")
-        assert error.endswith(", which is not installed: pip install 'raftproof[server]'")
+        assert error.startswith("raftproof: a running server needs the extra 'server'")
+        assert error.endswith(": in your clone of raftproof, run pip install '.[server]'")
 
 
 def test_help_of_a_command_needs_no_extra() -> None:
@@ -72,5 +72,4 @@ def test_a_command_is_loaded_alone() -> None:
     done = run("spec")
     assert done.returncode == 0
     loaded = done.stdout.splitlines()[-1].split()
-    assert "spec" in loaded
-    assert not set(COMMANDS) & set(loaded) - {"spec"}
+    assert [name for name in loaded if name.startswith("commands.")] == ["commands.spec"]

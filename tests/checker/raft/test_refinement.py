@@ -28,7 +28,7 @@ from raftimpl.core.types import (
     durable,
 )
 from raftproof import Network, System, check
-from raftproof.cli.mutants import explore_mutant, is_refused_as_expected
+from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety

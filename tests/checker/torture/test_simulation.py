@@ -170,7 +170,7 @@ def test_a_run_that_does_not_end_leaves_no_folder_or_says_where_it_is(
         raise error
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
-    monkeypatch.setattr("raftproof.cli.torture_runs.torture", fails)
+    monkeypatch.setattr("raftproof.torture.series.torture", fails)
     assert main(["torture", "--simulated", "--seed", "1"]) == code
     said = capsys.readouterr().err
     left = list(tmp_path.iterdir())

@@ -12,8 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from raftproof.cli import cluster
-from raftproof.cli.cluster import Server
+from raftproof.torture.processes.launcher import Ports, ServerProcess, launch, start_cluster, wait_for_leader
 from raftproof.torture.processes.ports import free_ports
 
 MAX_WAIT_S = 60.0
@@ -73,7 +72,7 @@ def encoded(text: str) -> str:
 class Running:
     """The servers of a cluster, by number."""
 
-    def __init__(self, servers: list[Server]) -> None:
+    def __init__(self, servers: list[ServerProcess]) -> None:
         self.servers = servers
 
     def client(self, number: int) -> Client:
@@ -125,10 +124,10 @@ class Running:
 
     def restart(self, number: int) -> None:
         server = self.servers[number]
-        self.servers[number] = cluster.launch(server.name, server.client_url, server.log, server.options)
+        self.servers[number] = launch(server.name, server.client_url, server.log, server.options)
 
     def wait_until_ready(self) -> None:
-        assert cluster.wait_for_leader(self.servers), [server.log.read_text() for server in self.servers]
+        assert wait_for_leader(self.servers), [server.log.read_text() for server in self.servers]
 
     def wait_for_log(self, number: int, text: str) -> None:
         deadline = time.monotonic() + MAX_WAIT_S
@@ -147,11 +146,11 @@ def running(folder: Path, servers: int = 3, options: Sequence[str] = (), absent:
     The last `absent` servers are not started yet: `restart` starts them.
     """
     ports = free_ports(2 * servers)
-    found = Running(cluster.start(folder, list(zip(ports[::2], ports[1::2], strict=True)), options))
+    found = Running(start_cluster(folder, list(map(Ports, ports[::2], ports[1::2])), options))
     try:
         for number in range(servers - absent, servers):
             found.kill(number)  # before it has done anything
-        assert cluster.wait_for_leader(found.servers[: servers - absent])
+        assert wait_for_leader(found.servers[: servers - absent])
         yield found
     finally:
         for server in found.servers:

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from raftproof.cli import cluster
+from raftproof.torture.processes import launcher
 from raftproof.cli.main import main
 from raftproof.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, running
@@ -66,11 +66,11 @@ def test_a_cluster_fails_when_all_servers_have_exited() -> None:
 def test_log_lines_of_earlier_servers_are_ignored(tmp_path: Path) -> None:
     log = tmp_path / "s1.log"
     log.write_text('{"msg": "serving"}\n')
-    server = cluster.launch("s1", "http://127.0.0.1:1", log, ("--name", "a,b"))
-    assert not cluster.wait_for_leader([server])
-    assert not cluster.serves(server)
-    [line] = cluster.lines_of(server)
-    assert cluster.ending(server) == f"s1 has ended (exit code 2): {line}"
+    server = launcher.launch("s1", "http://127.0.0.1:1", log, ("--name", "a,b"))
+    assert not launcher.wait_for_leader([server])
+    assert not server.is_serving()
+    [line] = server.log_lines()
+    assert server.exit_text() == f"s1 has ended (exit code 2): {line}"
 
 
 BAD_PORTS: list[tuple[list[str], str]] = [
@@ -108,7 +108,7 @@ def test_data_of_a_cluster_of_another_size_is_refused(
     before = sorted(tmp_path.iterdir())
     assert main(["cluster", "--servers", str(servers), "--data-dir", str(tmp_path)]) == 2
     assert capsys.readouterr().err.startswith(
-        f"raftproof: --servers {servers}: {tmp_path}/s1 belongs to a cluster of 2, and the members of a cluster are "
+        f"raftproof: invalid --servers {servers}: {tmp_path}/s1 belongs to a cluster that was founded with 2; "
     )
     assert sorted(tmp_path.iterdir()) == before
-    cluster.require_data_of(tmp_path, 2)
+    launcher.require_same_cluster(tmp_path, 2)

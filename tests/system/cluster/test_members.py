@@ -17,7 +17,7 @@ from raftimpl.server.errors import RemovedError
 from raftimpl.server.storage.data_dir import Folder
 from raftimpl.server.transport.dialer import valid_urls
 from raftimpl.store.requests import Member, MemberChange, Put
-from raftproof.cli import cluster as cluster_command
+from raftproof.torture.processes.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.simulated.file_system import PowerSystem
 from raftproof.torture.simulated.server import moved, options_for
@@ -248,7 +248,7 @@ def test_a_failed_server_is_replaced(tmp_path: Path) -> None:
             "--initial-cluster", ",".join([*urls, f"s4=http://127.0.0.1:{peer}"]),
             "--listen-peer-urls", f"http://127.0.0.1:{peer}", "--listen-client-urls", f"http://127.0.0.1:{client}",
         )  # fmt: skip
-        new = cluster_command.launch("s4", f"http://127.0.0.1:{client}", tmp_path / "s4.log", options)
+        new = launch("s4", f"http://127.0.0.1:{client}", tmp_path / "s4.log", options)
         cluster.servers[2] = new
         cluster.wait_until_ready()
         cluster.client(2).put("after", "x")

@@ -23,7 +23,7 @@ from raftimpl.server.config.options import ServerConfiguration, ServerOptions
 from raftimpl.store import errors
 from raftimpl.store.machine import Machine, from_snapshot
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
-from raftproof.cli.cluster import launch
+from raftproof.torture.processes.launcher import launch
 from raftproof.cli.main import main
 from raftproof.torture.processes.ports import free_ports
 from tests.impl.server.node.cluster import in_virtual_time, nodes

@@ -179,7 +179,7 @@ BAD_OPTIONS: list[tuple[list[str], str]] = [
     (["--listen-peer-urls", "https://127.0.0.1:1"], "requires --peer-cert-file"),
     (["--initial-cluster", "other=http://127.0.0.1:1"], "expected a server in --initial-cluster"),
     (["--initial-cluster-state", "old"], "invalid --initial-cluster-state 'old': expected new or existing"),
-    (["--colour", "1"], "No such option: --colour"),
+    (["--colour", "1"], "unknown option '--colour'"),
 ]
 
 

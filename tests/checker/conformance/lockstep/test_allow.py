@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from raftproof.cli.judge import judge_seeds
+from raftproof.conformance.lockstep.seeds import judge_seeds
+from raftproof.tasks import Tasks
 from raftproof.conformance import judge_lockstep
 from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
@@ -90,4 +91,4 @@ def test_of_several_seeds_the_unsafe_one_is_reported() -> None:
         difference = Difference(Rejection("", "", "", ""), f"of seed {seed}", is_unsafe=seed == 2)
         return Judgement("", 1, "steps", "", differences=(difference,))
 
-    assert judge_seeds(judge, 1, 3, None, None, None).unsafe
+    assert judge_seeds(judge, range(1, 4), Tasks()).unsafe

@@ -5,11 +5,12 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from raftproof.raft.rules import variant_text
 from raftproof.torture.checks import HISTORY, TRACE
-from raftproof.torture.runs import TortureRun
-from raftproof.verdict import Verdict
+from raftproof.torture.mutants import MUTANTS
+from raftproof.torture.runs import Plan, TortureRun, verdict_of_runs
 
-JUDGES = (
+CHECKS = (
     "the clients' history: linearizable, revisions included (raftproof judge history, model etcd)",
     "the servers' trace: the specification allows every step (raftproof judge trace)",
     "every acknowledged write is in the store at the end, at the revision of its response",
@@ -21,14 +22,17 @@ JUDGES = (
     "backups, a restore and --force-new-cluster lose no write; wiped servers do not start (simulated runs only)",
 )
 
-SHOWN = 30
-"""Number of lines of a finding that are shown; the commands below it show the rest."""
+MAX_DETAIL_LINES = 30
+"""Lines of a finding that are shown after its first; the commands below it show the rest."""
 
 
-def verdict_of(runs: Sequence[TortureRun]) -> Verdict:
-    """Return the common verdict of all runs; "inconclusive" if there are none."""
-    verdicts = {run.verdict for run in runs}
-    return "violated" if "violated" in verdicts else "not violated" if verdicts == {"not violated"} else "inconclusive"
+def mutant_list() -> str:
+    return "\n".join(f"{mutant.name:34} {mutant.description}" for mutant in MUTANTS.values())
+
+
+def cluster_text(plan: Plan) -> str:
+    kind = "simulated" if plan.seconds is None else "real processes"
+    return f"{plan.servers} servers, {kind}{variant_text(plan.mutant.name if plan.mutant else None)}"
 
 
 def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:
@@ -40,26 +44,27 @@ def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:
     }
 
 
-def text_of(runs: Sequence[TortureRun], what: str, seconds: float) -> str:
-    """Return the report; the first line is the verdict."""
-    count = f"{len(runs)} {'run' if len(runs) == 1 else 'runs'}"
-    lines = [f"{verdict_of(runs).upper()}: {what}, {count} ({seconds:.0f} s)"]
-    for name, counter in totals(runs).items():
-        lines.append(f"{name}: {', '.join(f'{key} {number:,}' for key, number in sorted(counter.items())) or 'none'}")
-    lines += ["judged:", *(f"  {judge}" for judge in JUDGES)]
+def torture_text(plan: Plan, runs: Sequence[TortureRun], seconds: float) -> str:
+    """Return the report of a series of runs that began with this plan. The first line is the verdict."""
+    count = "1 run" if len(runs) == 1 else f"{len(runs)} runs"
+    lines = [f"{verdict_of_runs(runs).upper()}: {cluster_text(plan)}, {count} ({seconds:.0f} s)"]
+    for title, counter in totals(runs).items():
+        listed = ", ".join(f"{name} {number:,}" for name, number in sorted(counter.items()))
+        lines.append(f"{title}: {listed or 'none'}")
+    lines += ["judged:", *(f"  {check}" for check in CHECKS)]
     for run in runs:
         if run.findings:
-            lines += lines_of_findings(run)
+            lines += finding_lines(run)
     return "\n".join(lines)
 
 
-def lines_of_findings(run: TortureRun) -> Iterator[str]:
+def finding_lines(run: TortureRun) -> Iterator[str]:
     """Yield the findings of a run, and the commands that repeat and judge it."""
     yield f"\nseed {run.seed}: {run.verdict}"
     for finding in run.findings:
-        first, *more = finding.what.splitlines()
+        first, *details = finding.what.splitlines()
         yield f"  {finding.judge}: {first}"
-        yield from (f"    {line}" for line in more[:SHOWN])
+        yield from (f"    {line}" for line in details[:MAX_DETAIL_LINES])
     yield f"  logs and recordings: {run.folder}"
     yield "  to repeat the run:"
     yield f"    {shlex.join(run.repeat)}"
@@ -68,25 +73,23 @@ def lines_of_findings(run: TortureRun) -> Iterator[str]:
     yield f"    raftproof judge trace {shlex.quote(str(run.folder / TRACE))}"
 
 
-def document_of(runs: Sequence[TortureRun], what: str, seconds: float) -> dict[str, Any]:
+def torture_document(plan: Plan, runs: Sequence[TortureRun], seconds: float) -> dict[str, Any]:
     return {
-        "verdict": verdict_of(runs),
-        "what": what,
+        "verdict": verdict_of_runs(runs),
+        "what": cluster_text(plan),
         "seconds": round(seconds, 1),
         **totals(runs),
-        "judges": list(JUDGES),
-        "runs": [
-            {
-                "seed": run.seed,
-                "verdict": run.verdict,
-                "seconds": round(run.seconds, 2),
-                "repeat": shlex.join(run.repeat),
-                "folder": str(run.folder) if run.findings else None,
-                "findings": [
-                    {"judge": finding.judge, "what": finding.what, "open": finding.is_inconclusive}
-                    for finding in run.findings
-                ],
-            }
-            for run in runs
-        ],
+        "judges": list(CHECKS),
+        "runs": [run_document(run) for run in runs],
+    }
+
+
+def run_document(run: TortureRun) -> dict[str, Any]:
+    return {
+        "seed": run.seed,
+        "verdict": run.verdict,
+        "seconds": round(run.seconds, 2),
+        "repeat": shlex.join(run.repeat),
+        "folder": str(run.folder) if run.findings else None,
+        "findings": [{"judge": each.judge, "what": each.what, "open": each.is_inconclusive} for each in run.findings],
     }

@@ -1,0 +1,91 @@
+"""The list of commands.
+
+It names modules instead of importing them. Some need numba or Z3, which a server must not load, and which would delay
+every other command and the help.
+"""
+
+from collections.abc import Callable
+from importlib import import_module
+from typing import NamedTuple
+
+
+class Command(NamedTuple):
+    """A command of the program."""
+
+    name: str
+    """One word, or the name of a group and a word."""
+    function: str
+    """MODULE.FUNCTION in `raftproof.cli.commands`."""
+    summary: str
+
+    def load(self) -> Callable[..., int]:
+        module, _, name = self.function.partition(".")
+        function: Callable[..., int] = getattr(import_module(f"raftproof.cli.commands.{module}"), name)
+        return function
+
+
+USES = {
+    "Check Raft, or your changes to its rules": (
+        Command("check", "check.check", "Explore every behaviour of small clusters"),
+        Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),
+        Command("explorer", "explorer.explorer", "Step through a cluster, or a saved file, in the browser"),
+        Command("replay", "replay.replay", "Execute a saved counterexample again"),
+        Command("mutants", "mutants.mutants", "Check that the checker finds known bugs"),
+        Command("fault-tolerance", "fault_tolerance.fault_tolerance", "Count the failures that a cluster survives"),
+    ),
+    "Prove Raft for clusters of every size": (
+        Command("prove", "prove.prove", "Prove safety and the quorum theorems, or check your quorum rule"),
+        Command("spec", "spec.spec", "Print the specification as text or TLA+"),
+    ),
+    "Judge another implementation": (
+        Command("judge history", "judge_history.history", "Check that clients saw a linearizable or serializable store"),
+        Command("judge trace", "judge_trace.trace", "Check the recorded steps of a cluster against the specification"),
+        Command("judge lockstep", "judge_lockstep.lockstep", "Drive an implementation step by step, and judge each step"),
+        Command("vectors", "vectors.vectors", "Write test vectors for the unit tests of an implementation"),
+    ),
+    "Run a key-value store with etcd's API": (
+        Command("cluster", "cluster.cluster", "Run a cluster on this machine"),
+        Command("serve", "serve.serve", "Run one server of a cluster"),
+        Command("snapshot status", "snapshot.status", "Verify a backup"),
+        Command("snapshot restore", "snapshot.restore", "Create a server of a new cluster from a backup"),
+        Command("torture", "torture.torture", "Run clusters under faults, and judge their behaviour"),
+    ),
+}
+"""The commands, under the headings of the help."""
+
+COMMANDS = {command.name: command for commands in USES.values() for command in commands}
+
+GROUPS = {
+    "judge": """Judge another implementation: does its behaviour follow Raft?
+
+    Choose the command by what you have. For the requests and responses of clients, as Jepsen records them, use history.
+    For a log of the servers' steps, use trace. For the code itself, write a small adapter and use lockstep.
+
+    Exit codes:
+      0  accept: everything that was read is allowed
+      1  reject: the report has the first impossible event, and the rule that it breaks
+      2  invalid options, or an unreadable file
+      3  inconclusive: a limit was reached, or the recording has too little data
+      5  differs: some steps are not in the specification, but no property is violated
+    """,
+    "snapshot": """Verify a backup, or begin a new cluster with it.
+
+    To take a backup of a running cluster, use `etcdctl snapshot save FILE`.
+    """,
+}
+"""The help of each group of commands, in the form of a command's docstring."""
+
+OTHER_WORDS = {
+    "explore": "explorer",
+    "failures": "fault-tolerance",
+    "history": "judge history",
+    "trace": "judge trace",
+    "lockstep": "judge lockstep",
+    "restore": "snapshot restore",
+    "run": "cluster",
+}
+"""Words that users may try as commands, and the command to suggest for each."""
+
+
+def commands_in(group: str) -> list[Command]:
+    return [command for name, command in COMMANDS.items() if name.startswith(f"{group} ")]

@@ -1,0 +1,1 @@
+"""A module for each command. Only that of the requested command is imported."""

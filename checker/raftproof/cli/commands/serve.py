@@ -1,0 +1,161 @@
+"""`raftproof serve`: run one server of a cluster.
+
+The options are etcd's, and may also come from the environment or from a file. So typer passes them on as text, and
+`raftimpl.server.config.options` parses them and applies the defaults, whatever their source.
+"""
+
+import os
+from collections import deque
+from collections.abc import Sequence
+from inspect import Parameter, Signature, signature
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, from_environment, lookup
+from raftproof.cli.options import OptionGroup, importing_server
+from raftproof.errors import UsageError
+from raftproof.files import read_file
+
+MAX_CONFIG_FILE_BYTES = 100_000
+
+URLS = "URL,..."
+BOOL = "[true|false]"
+
+SERVER = OptionGroup("This server")
+CLUSTER = OptionGroup("The cluster")
+RAFT = OptionGroup("Raft")
+STORE = OptionGroup("The store")
+TLS = OptionGroup("TLS")
+MONITORING = OptionGroup("Monitoring")
+
+OPTIONS = {
+    "name": SERVER.option("NAME", "Name of this server. [default: default]"),
+    "data-dir": SERVER.option("DIR", "Folder for the data. [default: NAME.raftproof]"),
+    "listen-client-urls": SERVER.option(
+        URLS, "Addresses for clients. [default: http://localhost:2379]", "--listen-client-urls", "--listen-client"
+    ),
+    "listen-peer-urls": SERVER.option(
+        URLS, "Addresses for other servers. [default: http://localhost:2380]", "--listen-peer-urls", "--listen-peer"
+    ),
+    "advertise-client-urls": SERVER.option(URLS, "URLs in `member list`. [default: those of --listen-client-urls]"),
+    "config-file": SERVER.option("FILE", "YAML file with options, as for etcd. With it, variables ETCD_* are not read."),
+    "initial-cluster": CLUSTER.option("NAME=URL,...", "All servers, with their URLs for each other."),
+    "initial-advertise-peer-urls": CLUSTER.option(
+        URLS, "URLs of this server for others, without --initial-cluster. [default: http://localhost:2380]"
+    ),
+    "initial-cluster-state": CLUSTER.option(
+        "STATE", "new, or existing to join a cluster after `etcdctl member add`. [default: new]"
+    ),
+    "initial-cluster-token": CLUSTER.option("TEXT", "Distinguishes clusters with the same names. [default: etcd-cluster]"),
+    "strict-reconfig-check": CLUSTER.option(BOOL, "Refuse changes of members that could cost the quorum. [default: true]"),
+    "force-new-cluster": CLUSTER.option(BOOL, "After the loss of a majority: keep the data, and remove all other members."),
+    "heartbeat-interval": RAFT.option("MS", "Milliseconds between the heartbeats of a leader. [default: 100]"),
+    "election-timeout": RAFT.option("MS", "At least 5 heartbeat intervals. [default: 1000]"),
+    "pre-vote": RAFT.option(BOOL, "Start an election only if it would be won. [default: true]"),
+    "snapshot-count": RAFT.option("N", "Log entries between snapshots. [default: 10000]"),
+    "quota-backend-bytes": STORE.option("BYTES", "Size that raises the alarm NOSPACE; -1 for no limit. [default: 2 GiB]"),
+    "max-request-bytes": STORE.option("BYTES", "Size of a write, at most 10 MiB. [default: 1572864]"),
+    "max-txn-ops": STORE.option("N", "Operations in a transaction, at most 16384. [default: 128]"),
+    "auto-compaction-mode": STORE.option("MODE", "periodic or revision. [default: periodic]"),
+    "auto-compaction-retention": STORE.option("AMOUNT", "History to keep: a time such as 30m, or revisions. [default: all]"),
+    "watch-progress-notify-interval": STORE.option("TIME", "Time between notifications of idle watches. [default: 10m]"),
+    "cert-file": TLS.option("FILE", "Certificate for the connections of clients."),
+    "key-file": TLS.option("FILE", "Its private key."),
+    "trusted-ca-file": TLS.option("FILE", "Authority that signs the certificates of clients."),
+    "client-cert-auth": TLS.option(BOOL, "Require certificates of clients; --trusted-ca-file implies it."),
+    "peer-cert-file": TLS.option("FILE", "Certificate for the connections between servers."),
+    "peer-key-file": TLS.option("FILE", "Its private key."),
+    "peer-trusted-ca-file": TLS.option("FILE", "Authority that signs the certificates of servers."),
+    "peer-client-cert-auth": TLS.option(BOOL, "Require certificates of servers; --peer-trusted-ca-file implies it."),
+    "listen-metrics-urls": MONITORING.option(URLS, "More addresses, only for /metrics, /health, /livez and /readyz."),
+    "log-level": MONITORING.option("LEVEL", "debug, info, warn or error. [default: info]"),
+    "trace": MONITORING.option("FILE", "Record every step in this file, as `raftproof torture` does."),
+}
+
+BOOLEAN_OPTIONS = {name for name, option in OPTIONS.items() if option.metavar == BOOL}
+
+
+def translate_arguments(arguments: Sequence[str]) -> list[str]:
+    """Return etcd's arguments in a form that typer can parse.
+
+    In Go, a boolean option may have a value or not; here it always gets one. Options of etcd that this server lacks
+    become values of the hidden option --etcd-only, so that the server can explain or ignore each.
+
+    >>> translate_arguments(["--pre-vote", "--no-client-cert-auth", "--name", "s1"])
+    ['--pre-vote=true', '--client-cert-auth=false', '--name', 's1']
+    """
+    translated = []
+    rest = deque(arguments)
+    while rest:
+        argument = rest.popleft()
+        if not argument.startswith("--"):
+            translated.append(argument)
+            continue
+        option = argument.removeprefix("--").removeprefix("experimental-")
+        name, equals_sign, value = option.partition("=")
+        is_etcd_only = lookup(WITHOUT_EFFECT | UNSUPPORTED, name) is not None
+        if not is_etcd_only and name.removeprefix("no-") not in BOOLEAN_OPTIONS:
+            translated.append(f"--{option}")
+        elif name.startswith("no-"):  # with a value, it is left for typer to refuse
+            translated.append(argument if equals_sign else f"--{name.removeprefix('no-')}=false")
+        else:
+            if not equals_sign:
+                value_follows = bool(rest) and not rest[0].startswith("-")
+                value = rest.popleft() if value_follows else "true"
+            translated.append(f"--etcd-only={name}={value}" if is_etcd_only else f"--{name}={value}")
+    return translated
+
+
+def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = None, **values: str | None) -> int:
+    """Run one server of a cluster, with etcd's API.
+
+    It runs the core that `raftproof check` explores. Clients use it like etcd: with etcdctl, client libraries, or HTTP
+    with JSON. SIGTERM or Ctrl-C stops it; no acknowledged write is lost, however it ends. Logs go to stderr, one JSON
+    object a line.
+
+    The options have etcd's names and meanings. Variables such as ETCD_DATA_DIR set them too. Options of etcd that have
+    no meaning here cause a warning. To try a whole cluster on one machine, use `raftproof cluster`.
+
+    Exit codes:
+      0   stopped as requested, or removed from the cluster
+      2   invalid options, or an unusable disk or address; see the log
+      70  stopped because the data contradicts Raft's guarantees
+
+    Examples:
+      raftproof serve
+      raftproof serve --name s1 --data-dir s1 --listen-client-urls http://localhost:2379 \\
+        --listen-peer-urls http://localhost:2380 \\
+        --initial-cluster s1=http://localhost:2380,s2=http://localhost:22380,s3=http://localhost:32380
+    """
+    with importing_server():
+        from raftimpl.server import process
+        from raftimpl.server.config.options import ConfigurationError, configuration_of, options_in, options_of
+
+    given = {name.replace("_", "-"): value for name, value in values.items() if value is not None}
+    for option in etcd_only or ():
+        name, _, value = option.partition("=")
+        given[name] = value
+    defaults, unknown_variables = from_environment(os.environ, OPTIONS)
+    config_file = given.pop("config-file", defaults.pop("config-file", None))
+    source = f"--config-file {config_file}" if config_file else "the options"
+    try:
+        if config_file:
+            defaults = options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source)
+        configuration = configuration_of(options_of(defaults | given, source, unknown_variables))
+    except ConfigurationError as error:
+        raise UsageError(str(error)) from error
+    return process.run(configuration)
+
+
+def signature_with_options() -> Signature:
+    """Return the signature from which typer reads the options of `serve`: OPTIONS take the place of `**values`."""
+    parameters = [signature(serve).parameters["etcd_only"]]
+    for name, option in OPTIONS.items():
+        annotation = Annotated[str | None, option]
+        parameters.append(Parameter(name.replace("-", "_"), Parameter.KEYWORD_ONLY, default=None, annotation=annotation))
+    return Signature(parameters)
+
+
+serve.__signature__ = signature_with_options()  # type: ignore[attr-defined]

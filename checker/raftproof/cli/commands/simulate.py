@@ -1,0 +1,96 @@
+"""`raftproof simulate`: random walks of clusters that are too large to explore."""
+
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any
+
+from raftproof.budget import Progress
+from raftproof.cli import options as o
+from raftproof.cli.bounds import parse_bounds, with_bounds
+from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.output import json_lines
+from raftproof.cli.progress import progress_on_stderr, rate
+from raftproof.cli.results import report
+from raftproof.errors import UsageError
+from raftproof.files import require_folder, require_writable, write_file
+from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
+from raftproof.raft.simulation import SHARES, Recorder, budgets
+from raftproof.raft.walks import RaftWalks
+from raftproof.tasks import tasks_on
+from raftproof.version import __version__
+
+DEFAULT_TOTAL_STEPS = 50_000
+"""Steps of all walks together, unless --walks is given."""
+
+WALKS = o.OptionGroup("Walks")
+
+WALK_COUNT = WALKS.option("N", f"Number of walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]")
+TRACE = o.OUTPUT.option("FILE", "Write the first walk as a trace for `raftproof judge trace`.")
+
+
+@with_bounds({"servers": 5, "batch": 2, **dict.fromkeys(SHARES)})
+def simulate(
+    rules: o.RulesOption = None,
+    mutant: o.MutantOption = None,
+    only: o.PropertyOption = None,
+    seed: Annotated[int | None, WALKS.option("N", o.SEED_HELP)] = None,
+    steps: Annotated[int, WALKS.option("N", "Maximum number of steps in a walk.")] = 1_000,
+    walks: Annotated[int | None, WALK_COUNT] = None,
+    max_seconds: o.MaxSecondsOption = None,
+    ray: o.RayOption = None,
+    json: o.JsonOption = None,
+    save: o.SaveOption = None,
+    trace: Annotated[Path | None, TRACE] = None,
+    **bound_options: Any,
+) -> int:
+    """Check Raft's properties in random walks of a large cluster.
+
+    Walks have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages. A
+    violation is shrunk to a few steps, which `raftproof replay` executes. The same seed gives the same walks.
+
+    The bounds limit one walk. Those without a default below are in proportion to --steps.
+
+    Exit codes:
+      0  not violated, which proves nothing
+      1  violated: the report has a counterexample
+      2  invalid options
+      3  inconclusive: Ctrl-C, or no time for a single step
+
+    Examples:
+      raftproof simulate --servers 7 --seed 1 --steps 20000
+      raftproof simulate --torn-steps --forwarding --max-seconds 60
+      raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
+      raftproof simulate --mutant truncate-always --seed 1 --save found
+    """
+    variant = variant_name(mutant, rules)
+    variant_class = variant_named(variant)
+    given = {name: value for name, value in bound_options.items() if value is not None}
+    bounds = parse_bounds({**budgets(steps), **given})
+    seed = o.seed_or_random(seed)
+    if walks is None:
+        walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1))
+    simulation = RaftWalks(bounds, variant, only, steps, max_seconds)
+    simulation.validate(seed, walks)
+    if ray and trace:
+        raise UsageError("--trace cannot be combined with --ray")
+    require_writable(json, trace)
+    require_folder(save, "--save")
+
+    source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
+    recorder = Recorder(bounds, variant_class, source) if trace else None
+    with progress_on_stderr("simulate", walk_progress) as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
+        if ray:
+            result = simulation.run_on_workers(seed, walks, tasks, progress)
+        else:
+            result = simulation.run(seed, walks, progress, recorder)
+    if recorder and trace:
+        write_file(trace, json_lines(recorder.lines))
+    report(result, bounds, variant, json, save)
+    return EXIT_CODES[result.verdict]
+
+
+def walk_progress(progress: Progress) -> str:
+    return (
+        f"{progress.states:,} steps so far ({rate(progress.states, progress.seconds)}), "
+        f"step {progress.depth:,} of this walk, {progress.frontier:,} walks to come, {progress.seconds:.0f} s"
+    )

@@ -1,0 +1,38 @@
+"""`raftproof spec`: print the specification of Raft, or export it for TLC."""
+
+from pathlib import Path
+from typing import Annotated
+
+from raftproof.cli import options as o
+from raftproof.cli.exits import SUCCESS
+from raftproof.cli.output import write_or_print
+from raftproof.prove.export import specification_text, tla_config, tla_module
+
+FORMATS = ("text", "markdown", "tla", "tla-config")
+
+FORMAT = o.OUTPUT.option("FORMAT", "text or markdown (to read), tla (a TLA+ module), or tla-config (its model for TLC).")
+OUTPUT = o.OUTPUT.option("FILE", "Write to this file, not to stdout. It also names the TLA+ module.")
+
+
+def spec(format: Annotated[str, FORMAT] = "text", output: Annotated[Path | None, OUTPUT] = None) -> int:
+    """Print the specification of Raft, as text or TLA+.
+
+    It has the state, the actions, the safety properties and the invariants, for clusters, terms and logs of any size.
+    The checker and the proofs use the same specification. TLC explores a small model of the TLA+ module.
+
+    Examples:
+      raftproof spec | less
+      raftproof spec --format tla --output Raft.tla
+      raftproof spec --format tla-config --output Raft.cfg
+      java -cp tla2tools.jar tlc2.TLC -config Raft.cfg Raft.tla
+    """
+    module_name = output.stem if output else "Raft"
+    match o.one_of("format", format, FORMATS):
+        case "tla":
+            text = tla_module(name=module_name)
+        case "tla-config":
+            text = tla_config(name=module_name)
+        case _:
+            text = specification_text()
+    write_or_print(text, output)
+    return SUCCESS

@@ -1,0 +1,73 @@
+"""Progress on stderr: a live line on a terminal, otherwise a new line at intervals."""
+
+import sys
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, nullcontext
+
+from rich.console import Console
+from rich.live import Live
+from rich.text import Text
+
+from raftproof.budget import Progress
+
+PLAIN_INTERVAL_SECONDS = 10.0
+"""Time between two lines if they cannot be redrawn, as in the log of a CI job."""
+
+
+class StatusLine:
+    """A line that says how far a command is."""
+
+    def __init__(self, title: str, live: Live | None) -> None:
+        self._title = title
+        self._live = live
+        self._printed_at = time.monotonic()
+
+    def show(self, text: str, at_once: bool = False) -> None:
+        """Replace the line. If it cannot be redrawn, most texts are dropped, except those to show `at_once`."""
+        line = f"{self._title}: {text}"
+        if self._live:
+            self._live.update(Text(line, no_wrap=True, overflow="ellipsis"), refresh=True)
+        elif at_once or time.monotonic() - self._printed_at >= PLAIN_INTERVAL_SECONDS:
+            self._printed_at = time.monotonic()
+            print(line, file=sys.stderr, flush=True)
+
+
+@contextmanager
+def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine]:
+    """Show a status line while the block runs. Processes that share a terminal must not redraw theirs."""
+    console = Console(stderr=True)
+    live = Live(console=console, transient=True, auto_refresh=False) if may_redraw and console.is_terminal else None
+    with live or nullcontext():
+        yield StatusLine(title, live)
+
+
+def exploration_progress(progress: Progress) -> str:
+    if progress.note:
+        return f"{progress.note} ({progress.seconds:.0f} s)"
+    round_text = f"round {progress.round}: " if progress.round > 1 else ""
+    return (
+        f"{round_text}{progress.states:,} states so far ({rate(progress.states, progress.seconds)}), "
+        f"{progress.frontier:,} to explore, {progress.transitions:,} transitions, depth {progress.depth}, "
+        f"{progress.seconds:.0f} s"
+    )
+
+
+@contextmanager
+def progress_on_stderr(
+    title: str, describe: Callable[[Progress], str] = exploration_progress, may_redraw: bool = True
+) -> Iterator[Callable[[Progress], None]]:
+    """Yield the `progress` callback for a search."""
+    with status_on_stderr(title, may_redraw) as status:
+        yield lambda progress: status.show(describe(progress), at_once=bool(progress.note))
+
+
+@contextmanager
+def counter_on_stderr(title: str, unit: str) -> Iterator[Callable[[int, float], None]]:
+    """Yield the `progress` callback for a judge: it takes a count and the seconds so far."""
+    with status_on_stderr(title) as status:
+        yield lambda count, seconds: status.show(f"{count:,} {unit} ({rate(count, seconds)})")
+
+
+def rate(count: int, seconds: float) -> str:
+    return f"{count / seconds if seconds else 0:,.0f}/s"

@@ -1,0 +1,64 @@
+"""Select properties by the names that a user gives, and the mode of exploration that suits some bounds."""
+
+import re
+from collections.abc import Collection, Iterable, Sequence
+
+from raftproof.engine import Mode
+from raftproof.errors import unknown_name
+from raftproof.model import Kind, Network, Property
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.suite import SUITE, Exploration
+
+
+def property_name(given: str, known: Collection[str], advice: str) -> str:
+    """Return the known name that equals `given`, ignoring case, and with hyphens or underscores for spaces.
+
+    Raises UsageError if there is none. Its text has the `advice` if no name is similar.
+
+    >>> property_name("leader-completeness", ["Election Safety", "Leader Completeness"], "")
+    'Leader Completeness'
+    """
+    for name in known:
+        if words_of(name) == words_of(given):
+            return name
+    raise unknown_name("property", given, known, advice)
+
+
+def words_of(name: str) -> list[str]:
+    return re.split(r"[\s_-]+", name.strip().lower())
+
+
+def select_properties(properties: Iterable[Property], names: Sequence[str] | None) -> list[Property]:
+    """Return the named properties, by default all. Raises UsageError for an unknown name.
+
+    The witnesses are always included, so that nothing holds vacuously.
+    """
+    known = {each.name: each for each in properties}
+    if not names:
+        return list(known.values())
+    witnesses = [name for name, each in known.items() if each.kind is Kind.SOMETIMES]
+    advice = "within these bounds, expected one of " + ", ".join(name for name in known if name not in witnesses)
+    wanted = [property_name(name, known, advice) for name in names]
+    return [each for name, each in known.items() if name in wanted or name in witnesses]
+
+
+def suite_property_names(names: Sequence[str]) -> list[str]:
+    """Return the names as the suite spells them. Raises UsageError for an unknown name."""
+    required = dict.fromkeys(name for exploration in SUITE for name in exploration.claims)
+    witnesses = [name for exploration in SUITE for name in exploration.witnesses]
+    advice = "expected one of " + ", ".join(required)
+    return [property_name(name, [*required, *witnesses], advice) for name in names]
+
+
+def select_explorations(names: Collection[str]) -> list[Exploration]:
+    """Return the explorations of the suite that have one of these properties; all if there are no names."""
+    if not names:
+        return list(SUITE)
+    return [each for each in SUITE if not {*each.claims, *each.witnesses}.isdisjoint(names)]
+
+
+def default_mode(bounds: Bounds) -> Mode:
+    """Return the mode for one exploration. Covering and merging need a network that duplicates messages."""
+    if bounds.network is not Network.DUPLICATING:
+        return "exact"
+    return "merging" if bounds.changes or bounds.pre_vote else "covering"

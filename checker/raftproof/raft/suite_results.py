@@ -1,0 +1,65 @@
+"""One result for the whole suite, from the results of its explorations."""
+
+import time
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from raftproof.engine import Result
+from raftproof.engine.checking import verdict_of
+from raftproof.engine.partitions import combined
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.coverage import DIFFERS
+from raftproof.raft.suite import Exploration
+from raftproof.tasks import WorkerLostError
+
+
+class SuiteResults(NamedTuple):
+    """The results of a run of the suite."""
+
+    by_name: dict[str, Result | None]
+    """The result of each exploration, in the order of the suite; None if it did not end."""
+    overall: Result
+    """The first violation, or else the sum of all results."""
+    violated_bounds: Bounds | None
+    """The bounds of the exploration with that violation."""
+
+
+def collect_results(
+    suite: Sequence[Exploration],
+    running: Iterator[tuple[Exploration, Result | None]],
+    on_result: Callable[[Exploration, Result | None], None],
+) -> SuiteResults:
+    """Wait for the results of `run_suite`, and call `on_result` with each.
+
+    After Ctrl-C, the results so far count. Raises WorkerLostError if no exploration has a result.
+    """
+    by_name: dict[str, Result | None] = dict.fromkeys(exploration.name for exploration in suite)
+    started = time.monotonic()
+    reason_for_gaps = "out of memory, or its workers were killed"
+    try:
+        for exploration, result in running:
+            by_name[exploration.name] = result
+            on_result(exploration, result)
+    except KeyboardInterrupt:
+        if not any(by_name.values()):
+            raise
+        reason_for_gaps = "interrupted"
+    if not any(by_name.values()):
+        raise WorkerLostError(f"the check ran {reason_for_gaps}")
+    for exploration in suite:
+        result = by_name[exploration.name]
+        if result and result.counterexample:
+            return SuiteResults(by_name, result, exploration.bounds)
+    total = combined(list(by_name.values()), reason_for_gaps, time.monotonic() - started, "explorations")
+    return SuiteResults(by_name, replace(total, bounds={}, partitions=1, symmetry=False), None)
+
+
+def without_difference_witness(result: Result) -> Result:
+    """Return the result of one exploration, without the witness that changed rules differ from Raft's.
+
+    One exploration of the suite with that witness is enough, so the others are not vacuous without it.
+    """
+    properties = tuple(each for each in result.properties if each.name != DIFFERS)
+    verdict = verdict_of(result.counterexample, result.complete, properties)
+    return replace(result, properties=properties, verdict=verdict)

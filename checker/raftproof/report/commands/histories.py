@@ -1,0 +1,67 @@
+"""The report of `raftproof judge history` for several files: a summary, and JUnit XML."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+from xml.etree.ElementTree import Element, SubElement, indent, tostring
+
+from raftproof.errors import FormatError
+from raftproof.judgement import Judgement, document_of
+
+UNREADABLE = "unreadable"
+"""Takes the place of a verdict if a file is invalid. The other files are still judged."""
+
+WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "differs", "accept")
+
+
+class FileReport(NamedTuple):
+    """The result for one file, as JSON values and as text."""
+
+    document: dict[str, Any]
+    text: str
+
+    @property
+    def verdict(self) -> str:
+        return str(self.document["verdict"])
+
+    @property
+    def headline(self) -> str:
+        return self.text.partition("\n")[0]
+
+
+def judged_file(judgement: Judgement) -> FileReport:
+    return FileReport(document_of(judgement), str(judgement))
+
+
+def unreadable_file(file: str, error: FormatError) -> FileReport:
+    document = {"verdict": UNREADABLE, "subject": file, "why": str(error), "seconds": 0}
+    return FileReport(document, f"UNREADABLE: {error}")
+
+
+def worst_verdict(reports: Sequence[FileReport]) -> str:
+    return min((report.verdict for report in reports), key=WORST_FIRST.index)
+
+
+def summary_line(reports: Sequence[FileReport]) -> str:
+    counts = Counter(report.verdict for report in reports)
+    listed = ", ".join(f"{counts[verdict]} {verdict}" for verdict in WORST_FIRST if verdict in counts)
+    advice = ". Judge a rejected one alone to see why." if "reject" in counts else ""
+    return f"{len(reports)} histories: {listed}{advice}"
+
+
+def junit_xml(reports: Sequence[FileReport]) -> str:
+    """Return a test for each file: a failure if it is rejected, an error if it is inconclusive or unreadable."""
+    suite = Element("testsuite", name="raftproof judge history", tests=str(len(reports)))
+    for report in reports:
+        case = SubElement(suite, "testcase", classname="history", name=report.document["subject"])
+        case.set("time", str(report.document["seconds"]))
+        if report.verdict != "accept":
+            tag = "failure" if report.verdict == "reject" else "error"
+            problem = SubElement(case, tag, type=report.verdict, message=report.headline)
+            problem.text = report.text
+    suite.set("failures", str(len(suite.findall("*/failure"))))
+    suite.set("errors", str(len(suite.findall("*/error"))))
+    indent(suite)
+    xml = tostring(suite, encoding="unicode") + "\n"
+    # A history may have control characters, which XML does not allow, not even escaped.
+    return "".join(character if character.isprintable() or character == "\n" else "?" for character in xml)

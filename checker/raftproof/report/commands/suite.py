@@ -1,0 +1,50 @@
+"""The report of `raftproof check` without bounds: a line for each exploration of the suite."""
+
+from collections.abc import Sequence
+from typing import Any
+
+from raftproof.engine import Result
+from raftproof.raft.labels import RaftLabels
+from raftproof.raft.suite import SUITE, Exploration
+from raftproof.raft.suite_results import SuiteResults, without_difference_witness
+from raftproof.report.document import result_document
+from raftproof.report.text import counted
+
+NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
+
+
+def suite_as_commands(suite: Sequence[Exploration]) -> str:
+    """Return a shell script with one command for each exploration."""
+    lines = []
+    for exploration in suite:
+        also = "".join(f", also --property {name}" for name in exploration.also)
+        lines.append(f"# {exploration.name}{also}")
+        lines.append(f"raftproof check --mode merging {exploration.bounds.as_options()}")
+    return "\n".join(lines)
+
+
+def suite_title(suite: Sequence[Exploration]) -> str:
+    return f"Exploring {counted(len(suite), 'small cluster')} (* limits who is elected, or cuts links):"
+
+
+def exploration_line(exploration: Exploration, result: Result | None) -> str:
+    """Return the line of an exploration that has ended. It has no result if its workers died."""
+    name = exploration.name.ljust(NAME_WIDTH)
+    if result is None:
+        return f"  ? {name}  its workers died"
+    figures = f"{name} {result.states:7,} states {result.seconds:4.0f} s"
+    if result.counterexample:
+        return f"  ✗ {figures}  {result.counterexample.violated} is violated"
+    verdict = without_difference_witness(result).verdict
+    if verdict == "holds":
+        return f"  ✓ {figures}  {exploration.bounds.in_brief()}"
+    return f"  ? {figures}  {verdict}: {result.limit or 'a situation that should occur never did'}"
+
+
+def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
+    """Return each exploration as JSON values, in the order of the suite."""
+    documents = []
+    for name, result in results.by_name.items():
+        document = result_document(without_difference_witness(result), RaftLabels()) if result else None
+        documents.append({"name": name, "result": document})
+    return documents
