@@ -26,7 +26,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from raftproof.errors import RaftproofError, UsageError
+from raftproof.errors import RaftproofError, UsageError, missing_extra
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -243,7 +243,7 @@ def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> It
     elif address != "auto":
         require_reachable(address)
     if not find_spec("ray"):
-        raise UsageError("--ray needs the extra distributed: pip install '.[distributed]' in the folder of raftproof")
+        raise missing_extra("--ray", "distributed")
     os.environ.setdefault("RAY_USAGE_STATS_ENABLED", "0")
     ray = import_module("ray")
     try:

@@ -38,9 +38,13 @@ USES = {
         Command("spec", "spec.spec", "Print the specification as text or TLA+"),
     ),
     "Judge another implementation": (
-        Command("judge history", "judge_history.history", "Check that clients saw a linearizable or serializable store"),
+        Command(
+            "judge history", "judge_history.history", "Check that clients saw a linearizable or serializable store"
+        ),
         Command("judge trace", "judge_trace.trace", "Check the recorded steps of a cluster against the specification"),
-        Command("judge lockstep", "judge_lockstep.lockstep", "Drive an implementation step by step, and judge each step"),
+        Command(
+            "judge lockstep", "judge_lockstep.lockstep", "Drive an implementation step by step, and judge each step"
+        ),
         Command("vectors", "vectors.vectors", "Write test vectors for the unit tests of an implementation"),
     ),
     "Run a key-value store with etcd's API": (

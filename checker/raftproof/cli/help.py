@@ -54,7 +54,9 @@ def group_help(group: str) -> str:
     docstring = parse_docstring(GROUPS[group])
     commands = layout({"Commands": command_rows(commands_in(group))})
     more = f"`raftproof {group} COMMAND -h` has the options and examples of a command."
-    return paragraphs(f"Usage: raftproof {group} COMMAND [OPTIONS]", *docstring.prose, *commands, *docstring.sections, more)
+    return paragraphs(
+        f"Usage: raftproof {group} COMMAND [OPTIONS]", *docstring.prose, *commands, *docstring.sections, more
+    )
 
 
 def command_help(name: str, text: str, parameters: Sequence[Any]) -> str:

@@ -43,7 +43,9 @@ CandidatesOption = Annotated[
 MutantOption = Annotated[
     str | None, SUBJECT.option("NAME", "Use a variant with a known bug; `raftproof mutants --list` lists them.")
 ]
-RulesOption = Annotated[str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")]
+RulesOption = Annotated[
+    str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
+]
 PropertyOption = Annotated[
     list[str] | None,
     SUBJECT.option("NAME", "Check only this property, such as leader-completeness (repeatable).", "--property"),
@@ -53,7 +55,9 @@ RayOption = Annotated[
     str | None,
     PARALLEL.option("ADDRESS", "Use a Ray cluster: HOST:PORT, auto, or local[:WORKERS] for a new one on this machine."),
 ]
-JsonOption = Annotated[str | None, OUTPUT.option("FILE", 'Write the result as JSON; "-" prints it instead of the text.')]
+JsonOption = Annotated[
+    str | None, OUTPUT.option("FILE", 'Write the result as JSON; "-" prints it instead of the text.')
+]
 SaveOption = Annotated[
     Path | None, OUTPUT.option("DIR", "Save counterexamples here: HTML, JSON for replay and explorer, ITF, Mermaid.")
 ]

@@ -11,8 +11,8 @@ from typing import Any
 import typer
 
 from raftproof.cli.output import json_text, write_json
-from raftproof.files import write_file
 from raftproof.engine import Counterexample, Result, Simulation
+from raftproof.files import write_file
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS, Coverage, coverage_of
 from raftproof.raft.labels import RaftLabels

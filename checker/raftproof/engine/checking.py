@@ -21,7 +21,7 @@ from raftproof.engine.protocol import Engine, SearchOptions
 from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Kind, Network, Property, System, Value
 from raftproof.verdict import Verdict
 
@@ -123,7 +123,7 @@ def check(
     options = SearchOptions(Limits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
     mode = mode or _default_mode(system, properties)
     if mode not in MODES:
-        raise UsageError(f"mode must be one of {', '.join(MODES)}, not {mode!r}")
+        raise unknown_name("mode", mode, MODES)
 
     engine = ENGINES[mode](system, properties, options)
     with without_garbage_collection():

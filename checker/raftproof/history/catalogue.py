@@ -4,7 +4,7 @@ import re
 from collections.abc import Callable, Hashable, Iterator
 from dataclasses import dataclass
 
-from raftproof.errors import UsageError
+from raftproof.errors import unknown_name
 from raftproof.history.events import ClientEvent, ClientHistory
 from raftproof.history.formats import jepsen
 from raftproof.history.formats.edn import edn_value
@@ -67,9 +67,9 @@ ALIASES = {
 
 def require_names(form: str | None, model: object) -> None:
     if form is not None and form not in FORMATS:
-        raise UsageError(f"unknown format {form!r}: expected one of {', '.join(FORMATS)}")
+        raise unknown_name("format", form, FORMATS)
     if isinstance(model, str) and ALIASES.get(model, model) not in MODELS:
-        raise UsageError(f"unknown model {model!r}: expected one of {', '.join(MODELS)}")
+        raise unknown_name("model", model, MODELS)
 
 
 def format_of(lines: Lines) -> str:

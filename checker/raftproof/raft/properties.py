@@ -8,7 +8,7 @@ from raftimpl.core import types as core
 from raftimpl.core.checks import INVARIANTS, one_vote_a_term, terms_never_go_back
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Step as CoreStep
-from raftproof.errors import UsageError
+from raftproof.errors import unknown_name
 from raftproof.model import Deliver, Network, Property, Scope, always, always_step, sometimes
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
@@ -398,7 +398,7 @@ def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Pro
     """Return a safety property, or one that is checked only on request. Raises UsageError."""
     known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
     if name not in known:
-        raise UsageError(f"there is no property {name!r}; there are: {', '.join(known)}")
+        raise unknown_name("property", name, known)
     return known[name]
 
 

@@ -44,7 +44,7 @@ def select_properties(properties: Iterable[Property], names: Sequence[str] | Non
 
 def suite_property_names(names: Sequence[str]) -> list[str]:
     """Return the names as the suite spells them. Raises UsageError for an unknown name."""
-    required = dict.fromkeys(name for exploration in SUITE for name in exploration.claims)
+    required = dict.fromkeys(name for exploration in SUITE for name in exploration.properties)
     witnesses = [name for exploration in SUITE for name in exploration.witnesses]
     advice = "expected one of " + ", ".join(required)
     return [property_name(name, [*required, *witnesses], advice) for name in names]
@@ -54,7 +54,7 @@ def select_explorations(names: Collection[str]) -> list[Exploration]:
     """Return the explorations of the suite that have one of these properties; all if there are no names."""
     if not names:
         return list(SUITE)
-    return [each for each in SUITE if not {*each.claims, *each.witnesses}.isdisjoint(names)]
+    return [each for each in SUITE if not {*each.properties, *each.witnesses}.isdisjoint(names)]
 
 
 def default_mode(bounds: Bounds) -> Mode:

@@ -66,7 +66,7 @@ def test_a_saved_schedule_is_read(spelling: str, network: Network, tmp_path: Pat
 
 
 def test_an_unknown_network_is_a_usage_error() -> None:
-    expected = "invalid network 'tcp': expected one of duplicating, unordered, fifo"
+    expected = "unknown network 'tcp': expected one of duplicating, unordered, fifo"
     with pytest.raises(UsageError, match=expected):
         judge_trace("unread.jsonl", network="tcp")
     with pytest.raises(UsageError, match=expected):

@@ -209,7 +209,7 @@ def test_a_scenario_limits_and_remembers() -> None:
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"mode": "quick"}, "mode must be one of covering, exact, merging, reference"),
+        ({"mode": "quick"}, "unknown mode 'quick': expected one of covering, exact, merging, reference"),
         ({"max_states": 0}, "max_states must be at least 1"),
         ({"max_depth": -1}, "max_depth must be at least 0"),
         ({"workers": 0}, "workers at least 1"),

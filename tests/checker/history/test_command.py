@@ -35,7 +35,7 @@ def test_help(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(["--help"], capsys)
     assert (code, err) == (0, "")
     assert "jepsen" in out
-    assert "Exit codes: 0" in out
+    assert "Exit codes:\n  0  accept" in out
 
 
 def test_accept(capsys: pytest.CaptureFixture[str]) -> None:

@@ -10,8 +10,8 @@ from raftimpl.core.raft import Raft, persist_change
 from raftimpl.core.types import Apply, Output, Persist, ServerState
 from raftproof import Property, check
 from raftproof.cli.main import main
-from raftproof.raft.mutants.runner import explore_mutant, is_as_expected
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
+from raftproof.raft.mutants.runner import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
 from raftproof.report.counterexample_file import load, recorded, replay
 

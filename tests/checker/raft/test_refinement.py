@@ -28,10 +28,10 @@ from raftimpl.core.types import (
     durable,
 )
 from raftproof import Network, System, check
-from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
+from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess
 from raftproof.raft.refinement import NAME, Refinement, refinement, refines, refused_at
 from raftproof.raft.system import Observer, permute_raft

@@ -23,8 +23,8 @@ from raftimpl.server.config.options import ServerConfiguration, ServerOptions
 from raftimpl.store import errors
 from raftimpl.store.machine import Machine, from_snapshot
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
-from raftproof.torture.processes.launcher import launch
 from raftproof.cli.main import main
+from raftproof.torture.processes.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from tests.impl.server.node.cluster import in_virtual_time, nodes
 from tests.impl.server.transport.test_tls import certificates, signed

@@ -182,7 +182,9 @@ def check_suite(options: CheckOptions) -> int:
         echo(suite_title(suite))
         mode = options.mode or "merging"
         running = run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
-        results = collect_results(suite, running, lambda exploration, result: echo(exploration_line(exploration, result)))
+        results = collect_results(
+            suite, running, lambda exploration, result: echo(exploration_line(exploration, result))
+        )
         echo()
         fields = {"explorations": exploration_documents(results)}
         report(results.overall, results.violated_bounds, options.variant, options.json, options.save, fields)

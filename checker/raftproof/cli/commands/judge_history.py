@@ -16,8 +16,9 @@ from raftproof.errors import FormatError, UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.history import UNKNOWN, HistoryJudgement
 from raftproof.history.catalogue import FORMATS, MODELS
-from raftproof.history.judge import MAX_CONFIGURATIONS, ValueText, judge_history
-from raftproof.history.transactions import ISOLATION_LEVELS
+from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
+from raftproof.history.loading import ValueText
+from raftproof.history.models.transactions import ISOLATION_LEVELS
 from raftproof.report.commands import histories
 from raftproof.report.history_picture import page, picture, require_picture
 

@@ -9,8 +9,9 @@ from raftproof.cli.bounds import parse_network
 from raftproof.cli.judge_options import JUDGING, AllowOption, NetworkOption, StrictOption
 from raftproof.cli.output import print_judgement
 from raftproof.cli.progress import counter_on_stderr
-from raftproof.conformance.trace.api import FORMATS, judge_trace
+from raftproof.conformance.trace.api import judge_trace
 from raftproof.conformance.trace.conditions import allowed_conditions
+from raftproof.conformance.trace.formats import FORMATS
 from raftproof.files import require_writable
 
 FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')

@@ -23,7 +23,9 @@ NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default
 
 def mutants(
     names: Annotated[list[str] | None, NAMES] = None,
-    list_only: Annotated[bool, o.OUTPUT.flag("Only list the mutants, with their changes and sources.", "--list")] = False,
+    list_only: Annotated[
+        bool, o.OUTPUT.flag("Only list the mutants, with their changes and sources.", "--list")
+    ] = False,
     rules: o.RulesOption = None,
     ray: o.RayOption = None,
     json: o.JsonOption = None,

@@ -40,7 +40,9 @@ OPTIONS = {
         URLS, "Addresses for other servers. [default: http://localhost:2380]", "--listen-peer-urls", "--listen-peer"
     ),
     "advertise-client-urls": SERVER.option(URLS, "URLs in `member list`. [default: those of --listen-client-urls]"),
-    "config-file": SERVER.option("FILE", "YAML file with options, as for etcd. With it, variables ETCD_* are not read."),
+    "config-file": SERVER.option(
+        "FILE", "YAML file with options, as for etcd. With it, variables ETCD_* are not read."
+    ),
     "initial-cluster": CLUSTER.option("NAME=URL,...", "All servers, with their URLs for each other."),
     "initial-advertise-peer-urls": CLUSTER.option(
         URLS, "URLs of this server for others, without --initial-cluster. [default: http://localhost:2380]"
@@ -48,19 +50,31 @@ OPTIONS = {
     "initial-cluster-state": CLUSTER.option(
         "STATE", "new, or existing to join a cluster after `etcdctl member add`. [default: new]"
     ),
-    "initial-cluster-token": CLUSTER.option("TEXT", "Distinguishes clusters with the same names. [default: etcd-cluster]"),
-    "strict-reconfig-check": CLUSTER.option(BOOL, "Refuse changes of members that could cost the quorum. [default: true]"),
-    "force-new-cluster": CLUSTER.option(BOOL, "After the loss of a majority: keep the data, and remove all other members."),
+    "initial-cluster-token": CLUSTER.option(
+        "TEXT", "Distinguishes clusters with the same names. [default: etcd-cluster]"
+    ),
+    "strict-reconfig-check": CLUSTER.option(
+        BOOL, "Refuse changes of members that could cost the quorum. [default: true]"
+    ),
+    "force-new-cluster": CLUSTER.option(
+        BOOL, "After the loss of a majority: keep the data, and remove all other members."
+    ),
     "heartbeat-interval": RAFT.option("MS", "Milliseconds between the heartbeats of a leader. [default: 100]"),
     "election-timeout": RAFT.option("MS", "At least 5 heartbeat intervals. [default: 1000]"),
     "pre-vote": RAFT.option(BOOL, "Start an election only if it would be won. [default: true]"),
     "snapshot-count": RAFT.option("N", "Log entries between snapshots. [default: 10000]"),
-    "quota-backend-bytes": STORE.option("BYTES", "Size that raises the alarm NOSPACE; -1 for no limit. [default: 2 GiB]"),
+    "quota-backend-bytes": STORE.option(
+        "BYTES", "Size that raises the alarm NOSPACE; -1 for no limit. [default: 2 GiB]"
+    ),
     "max-request-bytes": STORE.option("BYTES", "Size of a write, at most 10 MiB. [default: 1572864]"),
     "max-txn-ops": STORE.option("N", "Operations in a transaction, at most 16384. [default: 128]"),
     "auto-compaction-mode": STORE.option("MODE", "periodic or revision. [default: periodic]"),
-    "auto-compaction-retention": STORE.option("AMOUNT", "History to keep: a time such as 30m, or revisions. [default: all]"),
-    "watch-progress-notify-interval": STORE.option("TIME", "Time between notifications of idle watches. [default: 10m]"),
+    "auto-compaction-retention": STORE.option(
+        "AMOUNT", "History to keep: a time such as 30m, or revisions. [default: all]"
+    ),
+    "watch-progress-notify-interval": STORE.option(
+        "TIME", "Time between notifications of idle watches. [default: 10m]"
+    ),
     "cert-file": TLS.option("FILE", "Certificate for the connections of clients."),
     "key-file": TLS.option("FILE", "Its private key."),
     "trusted-ca-file": TLS.option("FILE", "Authority that signs the certificates of clients."),
@@ -142,7 +156,7 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
     source = f"--config-file {config_file}" if config_file else "the options"
     try:
         if config_file:
-            defaults = options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source)
+            defaults = dict(options_in(read_file(Path(config_file), MAX_CONFIG_FILE_BYTES), source))
         configuration = configuration_of(options_of(defaults | given, source, unknown_variables))
     except ConfigurationError as error:
         raise UsageError(str(error)) from error
@@ -154,7 +168,9 @@ def signature_with_options() -> Signature:
     parameters = [signature(serve).parameters["etcd_only"]]
     for name, option in OPTIONS.items():
         annotation = Annotated[str | None, option]
-        parameters.append(Parameter(name.replace("-", "_"), Parameter.KEYWORD_ONLY, default=None, annotation=annotation))
+        parameters.append(
+            Parameter(name.replace("-", "_"), Parameter.KEYWORD_ONLY, default=None, annotation=annotation)
+        )
     return Signature(parameters)
 
 

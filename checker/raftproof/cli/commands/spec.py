@@ -10,7 +10,9 @@ from raftproof.prove.export import specification_text, tla_config, tla_module
 
 FORMATS = ("text", "markdown", "tla", "tla-config")
 
-FORMAT = o.OUTPUT.option("FORMAT", "text or markdown (to read), tla (a TLA+ module), or tla-config (its model for TLC).")
+FORMAT = o.OUTPUT.option(
+    "FORMAT", "text or markdown (to read), tla (a TLA+ module), or tla-config (its model for TLC)."
+)
 OUTPUT = o.OUTPUT.option("FILE", "Write to this file, not to stdout. It also names the TLA+ module.")
 
 

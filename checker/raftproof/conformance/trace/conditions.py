@@ -9,10 +9,9 @@ A condition is needed unless there is evidence that it is not. The evidence is o
 """
 
 from collections.abc import Collection, Iterator
-from difflib import get_close_matches
 from typing import NamedTuple
 
-from raftproof.errors import UsageError
+from raftproof.errors import unknown_name
 from raftproof.refinement.actions import ACTIONS, Refused
 from raftproof.refinement.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties
@@ -161,7 +160,6 @@ def allowed_conditions(names: Collection[str]) -> frozenset[str]:
         elif name in ACTIONS or name in HARMLESS:
             allowed.update(HARMLESS.get(name, ()))
         else:
-            similar = get_close_matches(name, [*CONDITIONS, *ACTIONS], 1)
-            example = similar[0] if similar else "campaign-as-learner"
-            raise UsageError(f"invalid --allow {name!r}: expected a condition or an action, such as {example}")
+            advice = "docs/reference/conditions.md lists the names for --allow"
+            raise unknown_name("condition or action", name, [*CONDITIONS, *ACTIONS], advice)
     return frozenset(allowed)

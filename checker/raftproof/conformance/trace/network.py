@@ -13,7 +13,7 @@ from collections.abc import Hashable
 from typing import Any, NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.errors import UsageError
+from raftproof.errors import unknown_name
 from raftproof.model import Network
 from raftproof.refinement.actions import Refused
 
@@ -140,4 +140,4 @@ def network_named(name: Network | str | None) -> Network | None:
     try:
         return None if name is None else Network(name)
     except ValueError:
-        raise UsageError(f"invalid network {name!r}: expected one of {', '.join(Network)}") from None
+        raise unknown_name("network", str(name), [network.value for network in Network]) from None

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from raftimpl.core.raft import Raft
-from raftproof.errors import UsageError
+from raftproof.errors import unknown_name
 from raftproof.raft.bounds import Bounds
 from raftspec.properties import RaftProperty
 
@@ -44,9 +44,9 @@ MUTANTS: dict[str, Mutant] = {}
 
 
 def mutant_named(name: str) -> Mutant:
-    """Return the mutant with that name. Raises UsageError, listing the names, if there is none."""
+    """Return the mutant with that name. Raises UsageError if there is none."""
     if name not in MUTANTS:
-        raise UsageError(f"there is no mutant {name!r}; there are: {', '.join(MUTANTS)}")
+        raise unknown_name("mutant", name, MUTANTS, "raftproof mutants --list prints all names")
     return MUTANTS[name]
 
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 from raftproof.budget import Progress
 from raftproof.engine import Result, check
 from raftproof.raft.mutants.catalogue import Mutant
-from raftproof.raft.properties import claim_named, raft_properties
+from raftproof.raft.properties import property_named, raft_properties
 from raftproof.raft.refinement import NAME, refused_at
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
@@ -114,7 +114,7 @@ def explore_mutant(
     mutant: Mutant, only: str | None, progress: Callable[[Progress], None] | None = None, workers: int | None = None
 ) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
-    properties = (claim_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
+    properties = (property_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
     return check(system, properties, workers=workers, progress=progress, bounds=mutant.bounds.to_dict())
 

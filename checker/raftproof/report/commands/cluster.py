@@ -23,8 +23,7 @@ paste this:
 
 def introduction(servers: Sequence[ServerProcess], is_temporary: bool) -> str:
     lines = [f"a cluster of {len(servers)} servers is running; Ctrl-C ends it"]
-    for server in servers:
-        lines.append(f"  {server.name}  {server.client_url}  process {server.process.pid}  log {server.log}")
+    lines += [f"  {each.name}  {each.client_url}  process {each.process.pid}  log {each.log}" for each in servers]
     if is_temporary:
         lines.append("its data is deleted when it ends; --data-dir DIR keeps it")
     endpoints = ",".join(server.client_url for server in servers)

@@ -62,9 +62,7 @@ def theorems_report(subject: str, outcomes: Sequence[Outcome]) -> ProofReport:
     """Return the report on the theorems of a subject: "quorum", "raft" or "all"."""
     verdict = verdict_of(outcomes)
     lines = [theorems_table(outcomes)]
-    for outcome in outcomes:
-        if outcome.counterexample:
-            lines.append(f"\n{outcome.name}: refuted.\n{outcome.counterexample}\n")
+    lines += [f"\n{each.name}: refuted.\n{each.counterexample}\n" for each in outcomes if each.counterexample]
     lines.append(theorems_verdict_line(verdict, outcomes))
     # With "all", the assumption is among the proved theorems.
     assumption = RAFT_ASSUMPTION if subject == "raft" else None

@@ -24,5 +24,8 @@ def replay_report(file: Path, rules: str | None) -> tuple[Verdict, str]:
             "so this says nothing about the property; run raftproof check."
         )
     if replayed.violated is None:
-        return "not violated", f"{title}\nNO LONGER VIOLATED: {saved.property}, by this one behaviour of {events} events."
+        return (
+            "not violated",
+            f"{title}\nNO LONGER VIOLATED: {saved.property}, by this one behaviour of {events} events.",
+        )
     return "violated", f"{title}\nVIOLATED: it still fails.\n\n{counterexample_text(replayed.found, RaftLabels())}"

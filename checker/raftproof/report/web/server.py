@@ -4,7 +4,7 @@ import socket
 from contextlib import suppress
 from threading import Thread
 
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, missing_extra
 from raftproof.report.web.narrator import Narrator
 from raftproof.report.web.page import Page
 
@@ -14,7 +14,7 @@ def serve(page: Page, narrator: Narrator | None, port: int, browser: bool) -> No
     try:
         from raftproof.report.web.application import ExplorerServer
     except ModuleNotFoundError as error:
-        raise UsageError(f"the explorer needs {error.name}: in your clone, run pip install '.[explorer]'") from error
+        raise missing_extra("the explorer", "explorer") from error
     try:
         listener = socket.create_server(("127.0.0.1", port))
     except (OSError, OverflowError) as error:

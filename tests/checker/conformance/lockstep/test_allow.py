@@ -6,14 +6,14 @@ from typing import Any
 
 import pytest
 
-from raftproof.conformance.lockstep.seeds import judge_seeds
-from raftproof.tasks import Tasks
 from raftproof.conformance import judge_lockstep
 from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
+from raftproof.conformance.lockstep.seeds import judge_seeds
 from raftproof.errors import UsageError
 from raftproof.judgement import Difference, Judgement, Rejection
 from raftproof.raft import MUTANTS
+from raftproof.tasks import Tasks
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
 
 
@@ -82,7 +82,7 @@ def test_a_search_without_time_is_incomplete() -> None:
 
 
 def test_an_unknown_name_is_refused_before_the_adapter_starts() -> None:
-    with pytest.raises(UsageError, match="invalid --allow 'Timeouts'"):
+    with pytest.raises(UsageError, match="unknown condition or action 'Timeouts'"):
         judge_lockstep("no-such-program", allow=["Timeouts"])
 
 

@@ -87,7 +87,7 @@ def test_a_bad_file(text: str | None, complaint: str, tmp_path: Path, capsys: py
 @pytest.mark.parametrize(
     ("arguments", "complaint"),
     [
-        (["--network", "tcp"], "--network must be one of duplicating, unordered, fifo, not 'tcp'"),
+        (["--network", "tcp"], "unknown network 'tcp': expected one of duplicating, unordered, fifo"),
         (["--servers", "99"], "servers must be from 1 to 9, not 99"),
         (["--steps", "0"], "steps is too small: 0"),
     ],

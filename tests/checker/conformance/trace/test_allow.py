@@ -224,7 +224,9 @@ def test_an_allowed_difference_is_still_called_unsafe(tmp_path: Path, capsys: py
 
 
 def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match=r"invalid --allow 'no-up-to-date': .* such as no-up-to-date-check"):
+    with pytest.raises(
+        UsageError, match=r"unknown condition or action 'no-up-to-date': did you mean 'no-up-to-date-check'"
+    ):
         judged(tmp_path, BEHIND, allow=["no-up-to-date"])
     assert judged(tmp_path, BEHIND, allow="no-up-to-date-check").is_accepted
 

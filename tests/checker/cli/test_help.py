@@ -1,0 +1,96 @@
+"""The help of the program, and its suggestions for typos."""
+
+import shlex
+
+import pytest
+
+from raftproof.cli.catalogue import COMMANDS, GROUPS
+from raftproof.cli.main import main, parser_of
+from tests.checker.cli.test_cli import BROKEN, run
+
+Capture = pytest.CaptureFixture[str]
+
+
+def headings(text: str) -> list[str]:
+    return [line for line in text.splitlines() if line.endswith(":") and not line.startswith(" ")]
+
+
+@pytest.mark.parametrize("name", ["", *GROUPS, *COMMANDS])
+def test_every_help_has_at_most_100_columns(name: str, capsys: Capture) -> None:
+    code, out, err = run([*name.split(), "-h"], capsys)
+    assert (code, err) == (0, "")
+    assert out.startswith(f"Usage: raftproof {name}")
+    assert [line for line in out.splitlines() if len(line) > 100] == []
+    assert "None" not in out
+    assert run([*name.split(), "--help"], capsys) == (0, out, "")
+    assert run(["help", *name.split()], capsys) == (0, out, "")
+
+
+@pytest.mark.parametrize("group", ["", *GROUPS])
+def test_a_missing_command_prints_the_help_and_fails(group: str, capsys: Capture) -> None:
+    _, help_text, _ = run([*group.split(), "-h"], capsys)
+    assert run(group.split(), capsys) == (2, help_text, "")
+    for name in COMMANDS:
+        assert (f"\n  {name}  " in help_text) == name.startswith(group)
+
+
+def test_commands_are_grouped_by_use(capsys: Capture) -> None:
+    _, out, _ = run(["-h"], capsys)
+    assert [heading.split()[0] for heading in headings(out)] == ["Check", "Prove", "Judge", "Run", "Options:", "Exit"]
+    assert "\n  70  internal error" in out
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_the_help_has_every_option_in_small_groups(name: str, capsys: Capture) -> None:
+    _, out, _ = run([*name.split(), "-h"], capsys)
+    for parameter in parser_of(COMMANDS[name]).params:
+        if parameter.param_type_name == "option" and not parameter.hidden:
+            assert f"\n  {parameter.opts[0]}" in out.replace("[no-]", "")
+    assert max(paragraph.count("\n  --") for paragraph in out.split("\n\n")) <= 8
+
+
+@pytest.mark.parametrize("name", COMMANDS)
+def test_the_examples_use_options_that_exist(name: str, capsys: Capture) -> None:
+    _, out, _ = run([*name.split(), "-h"], capsys)
+    examples = out.partition("\nExamples:\n")[2]
+    assert f"raftproof {name}" in examples
+    known = {option for parameter in parser_of(COMMANDS[name]).params for option in parameter.opts}
+    assert {word for word in examples.split() if word.startswith("--")} <= known
+
+
+@pytest.mark.parametrize(
+    ("command", "error"),
+    [
+        ("chekc", "unknown command 'chekc': did you mean 'check'?"),
+        ("explore", "unknown command 'explore': did you mean 'explorer'?"),
+        ("failures", "unknown command 'failures': did you mean 'fault-tolerance'?"),
+        ("lockstep", "unknown command 'lockstep': did you mean 'judge lockstep'?"),
+        ("zzz", "unknown command 'zzz': raftproof -h lists all commands"),
+        ("judge traces", "unknown judge command 'traces': did you mean 'trace'?"),
+        ("--verison", "unknown option '--verison': did you mean '--version'?"),
+        ("check --server 3", "unknown option '--server': did you mean '--servers'?"),
+        ("check --zzz", "unknown option '--zzz': raftproof check -h lists all options"),
+        ("check --mutant commit-old-term", "unknown mutant 'commit-old-term': did you mean 'commit-old-terms'?"),
+        ("check --mutant zzz", "unknown mutant 'zzz': raftproof mutants --list prints all names"),
+        ("torture --mutant send-before-sync", "unknown mutant 'send-before-sync': did you mean 'sends-before-sync'?"),
+        ("check --property log-match", "unknown property 'log-match': did you mean 'Log Matching'?"),
+        ("simulate --property 'election safty'", "unknown property 'election safty': did you mean 'Election Safety'?"),
+        ("check --mode exakt", "unknown mode 'exakt': did you mean 'exact'?"),
+        ("check --network FIFO", "unknown network 'FIFO': did you mean 'fifo'?"),
+        ("judge trace x --network unorderd", "unknown network 'unorderd': did you mean 'unordered'?"),
+        ("judge trace x --allow Timeouts", "unknown condition or action 'Timeouts': did you mean 'Timeout'?"),
+        ("judge history x --format jepson", "unknown format 'jepson': did you mean 'jepsen'?"),
+        ("judge history x --model list_append", "unknown model 'list_append': did you mean 'list-append'?"),
+        ("spec --format tla+", "unknown format 'tla+': did you mean 'tla'?"),
+        ("prove quorums", "unknown proof 'quorums': did you mean 'quorum'?"),
+    ],
+)
+def test_a_typo_gets_a_suggestion(command: str, error: str, capsys: Capture) -> None:
+    assert run(shlex.split(command), capsys) == (2, "", f"raftproof: {error}\n")
+
+
+@pytest.mark.parametrize("name", ["election safety", "election-safety", "ELECTION_SAFETY"])
+def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) -> None:
+    assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1
+    assert "✗ Election Safety" in capsys.readouterr().out
+    assert run(["check", "--list", "--property", name], capsys) == run(["check", "--list"], capsys)
