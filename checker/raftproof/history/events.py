@@ -93,6 +93,11 @@ class ClientCall:
         return self.completed
 
     @property
+    def positions(self) -> tuple[int, ...]:
+        """The position of the invocation, and that of the completion if the result is known."""
+        return (self.invoked,) if self.completed is None else (self.invoked, self.completed)
+
+    @property
     def is_silent(self) -> bool:
         """Whether the operation was only acknowledged, without a result."""
         return self.result is None and self.operation.function in SILENT

@@ -1,5 +1,6 @@
-"""Pictures of histories hold what they should, and are what they say."""
+"""Pictures of histories: their operations, and the contradiction on the first screen."""
 
+from itertools import combinations
 from pathlib import Path
 from random import Random
 from xml.etree import ElementTree
@@ -10,8 +11,10 @@ from hypothesis import strategies as st
 
 from raftproof.errors import UsageError
 from raftproof.history import ClientEvent, HistoryJudgement, KeyValue, judge_history
-from raftproof.report.history_picture import MAX_DRAWN, picture, require_picture
+from raftproof.report.history_picture import page, picture, require_picture
+from raftproof.report.history_picture.scene import MAX_CONTEXT, MAX_DRAWN, MAX_MARKED
 from tests.checker.history.simulated import WORLDS, faulty
+from tests.checker.report.contradictions import CONTRADICTIONS, lost_elements
 from tests.conftest import ROOT
 
 HISTORIES = ROOT / "tests" / "data" / "histories"
@@ -43,7 +46,7 @@ def test_the_impossible_operation_is_marked() -> None:
     assert [text for styles, text in found if "impossible" in styles] == ["process 1: read -> 1 (lines 5-6)"]
     assert len([text for styles, text in found if "needed" in styles]) == 3
     assert [text for _, text in points(svg)] == ["1. process 0: write 1", "2. process 0: write 2"]
-    assert "REJECT" in svg
+    assert "The history is not linearizable" in svg
     assert "prefers-color-scheme: dark" in svg
 
 
@@ -53,8 +56,11 @@ def test_unknown_outcomes_are_dashed_and_points_follow_the_order() -> None:
     order = points(svg)
     assert order == sorted(order)
     assert [text.split(". ")[1] for _, text in order] == [
-        "process 1: write 1", "process 1: read -> 1", "process 0: write 7 -> ?", "process 2: read -> 7"
-    ]  # fmt: skip
+        "process 1: write 1",
+        "process 1: read -> 1",
+        "process 0: write 7 -> ?",
+        "process 2: read -> 7",
+    ]
 
 
 def test_only_the_failing_key_is_drawn() -> None:
@@ -69,21 +75,77 @@ def test_texts_are_escaped() -> None:
     judgement = judge_history(events, model=KeyValue())
     assert "<script" not in picture(judgement)
     assert "\x00" not in picture(judgement)
+    assert "<script" not in page(judgement)
     ElementTree.fromstring(picture(judgement))
 
 
-@pytest.mark.thorough
+def test_the_page_has_the_same_picture_and_the_report() -> None:
+    judgement = examined("stale-read.log", "jepsen")
+    assert picture(judgement) in page(judgement)
+    assert "REJECT: " in page(judgement)
+
+
+def rectangles(svg: str) -> dict[str, dict[str, float]]:
+    """The bar of each operation, by its tooltip."""
+    return {
+        group.findtext(f"{SVG}title"): {
+            name: float(group.find(f"{SVG}rect").attrib[name]) for name in ("x", "y", "width", "height")
+        }
+        for group in ElementTree.fromstring(svg).iter(f"{SVG}g")
+    }
+
+
+@pytest.mark.parametrize("name", CONTRADICTIONS)
+def test_the_whole_contradiction_is_on_the_first_screen(name: str) -> None:
+    judgement = CONTRADICTIONS[name]()
+    calls = judgement.anomaly.calls if judgement.anomaly else judgement.explanation.needed
+    svg = picture(judgement)
+    assert int(ElementTree.fromstring(svg).attrib["width"]) <= 1280
+    by_tooltip = rectangles(svg)
+    drawn = {call: by_tooltip[f"{call} ({call.lines})"] for call in calls}
+    assert len(drawn) >= 2
+    for bar in drawn.values():
+        assert bar["x"] + bar["width"] <= 1280
+        assert bar["y"] + bar["height"] <= 800
+        assert min(bar["width"], bar["height"]) >= 12, "too small for its letter"
+    for first, second in combinations(sorted(drawn, key=lambda call: call.invoked), 2):
+        overlap = drawn[first]["x"] + drawn[first]["width"] > drawn[second]["x"]
+        assert overlap == (first.completed > second.invoked), "the picture must keep the order of the events"
+
+
+def test_the_time_between_distant_operations_is_visibly_left_out() -> None:
+    assert "1,200 events are left out" in picture(CONTRADICTIONS["far-apart"]())
+    assert "left out" not in picture(examined("stale-read.log", "jepsen"))
+
+
+def test_a_cycle_has_arrows_and_their_reasons() -> None:
+    svg = picture(CONTRADICTIONS["stale-transaction"]())
+    assert svg.count('class="arrow"') == 2
+    assert "A precedes B, which begins after it has completed" in svg
+    assert 'B precedes A, whose write of key "x" it does not see' in svg
+
+
+def test_a_contradiction_that_is_too_large_says_so() -> None:
+    svg = picture(lost_elements(200))
+    assert sum("needed" in styles for styles, _ in bars(svg)) == MAX_MARKED
+    assert sum("impossible" in styles for styles, _ in bars(svg)) == 1
+    assert f"only the last {MAX_MARKED} of 201 contradicting operations are drawn" in svg
+
+
 def test_a_large_history_is_cut_to_what_can_be_read() -> None:
     events = []
     for number in range(400):
         events += [ClientEvent("invoke", 1, "write", value=number), ClientEvent("ok", 1, "write", value=number)]
+    correct = picture(judge_history(events, model="register"))
+    assert len(bars(correct)) == MAX_DRAWN
+    assert f"{400 - MAX_DRAWN} of 400 operations are not drawn" in correct
     events += [ClientEvent("invoke", 2, "read"), ClientEvent("ok", 2, "read", result=7)]
     judgement = judge_history(events, model=WORLDS["register"].model)
     svg = picture(judgement)
     found = bars(svg)
-    assert len(found) == MAX_DRAWN
+    assert len(found) <= len(judgement.explanation.needed) + MAX_CONTEXT
     assert [text for styles, text in found if "impossible" in styles] == ["process 2: read -> 7 (line 0-)"]
-    assert f"{401 - MAX_DRAWN} operations are not drawn" in svg
+    assert f"{401 - len(found)} of 401 operations are not drawn" in svg
 
 
 @pytest.mark.parametrize("name", sorted(WORLDS))

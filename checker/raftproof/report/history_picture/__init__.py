@@ -1,0 +1,84 @@
+"""Draw a history: operations as bars over time, a lane for each process.
+
+The picture of a rejected history is cropped to the contradiction, so that it fits on one screen however long the
+history is. `scene` chooses the operations and the words, `layout` their places, and `drawing` writes the SVG.
+"""
+
+from html import escape
+from pathlib import Path
+from xml.etree import ElementTree
+
+from raftproof.errors import UsageError
+from raftproof.history import HistoryJudgement
+from raftproof.report.history_picture.drawing import printable, svg_of
+from raftproof.report.history_picture.layout import layout_of
+from raftproof.report.history_picture.scene import headline, scene_of
+
+__all__ = ["page", "picture", "require_picture"]
+
+SUFFIXES = (".svg", ".html", ".htm")
+
+PAGE = """<!doctype html>
+<html lang="en">
+<meta charset="utf-8">
+<meta http-equiv="Content-Security-Policy" content="default-src 'none'; style-src 'unsafe-inline'; img-src data:">
+<meta name="viewport" content="width=device-width">
+<link rel="icon" href="data:,">
+<title>{title} · raftproof</title>
+<style>
+:root {{ color-scheme: light dark; background: light-dark(#fff, #16181b); color: light-dark(#1a1d21, #e6e8ea); }}
+body {{ margin: 0 auto; max-width: 1240px; font: 14px/20px system-ui, sans-serif; }}
+figure {{ margin: 0; overflow-x: auto; }}
+h2 {{ margin: 24px 20px 8px; font-size: 14px; }}
+pre {{ margin: 0 20px 32px; font-size: 12px; white-space: pre-wrap; overflow-wrap: anywhere; }}
+</style>
+<figure>{picture}</figure>
+<h2>The full report</h2>
+<pre>{report}</pre>
+</html>
+"""
+
+
+def picture(judgement: HistoryJudgement) -> str:
+    """Draw a judged history.
+
+    Args:
+        judgement: A result of `judge_history`.
+
+    Returns:
+        The content of an SVG file, for light and dark mode.
+
+    Example:
+        >>> from raftproof.history import ClientEvent, judge_history
+        >>> events = [ClientEvent("invoke", 0, "read"), ClientEvent("ok", 0, "read", result=7)]
+        >>> "The history is not linearizable" in picture(judge_history(events))
+        True
+    """
+    scene = scene_of(judgement)
+    return ElementTree.tostring(svg_of(scene, layout_of(scene)), encoding="unicode") + "\n"
+
+
+def page(judgement: HistoryJudgement) -> str:
+    """Draw a judged history as a web page.
+
+    Args:
+        judgement: A result of `judge_history`.
+
+    Returns:
+        The content of an HTML file without scripts: the SVG of `picture`, then the report as text.
+    """
+    report = escape(printable(str(judgement)))
+    return PAGE.format(title=escape(headline(judgement)), picture=picture(judgement), report=report)
+
+
+def require_picture(target: str | Path | None) -> None:
+    """Check the name of a picture before the history is judged.
+
+    Args:
+        target: The name of the file, or None for no picture.
+
+    Raises:
+        UsageError: The name does not end with .svg, .html or .htm.
+    """
+    if target is not None and Path(target).suffix.lower() not in SUFFIXES:
+        raise UsageError(f"invalid picture name {target}: it should end with .svg or .html")

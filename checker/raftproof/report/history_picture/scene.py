@@ -1,0 +1,145 @@
+"""The content of a history's picture: which operations it shows, and what it says about them."""
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from string import ascii_lowercase, ascii_uppercase
+
+from raftproof.history import ClientCall, HistoryJudgement
+from raftproof.history.events import cut
+from raftproof.history.models.base import Anomaly, Precedence
+
+MAX_DRAWN = 150
+"""Operations in a picture without a contradiction. It shows the first ones, and is as wide as they need."""
+
+MAX_MARKED = 50
+"""Operations of a contradiction in a picture. This many lanes fit on a screen."""
+
+MAX_CONTEXT = 8
+MAX_CONTEXT_DISTANCE = 6
+"""Other operations in the picture of a contradiction: how many, and how many events away from it."""
+
+LETTERS = ascii_uppercase + ascii_lowercase
+
+
+@dataclass(frozen=True)
+class Scene:
+    """The content of a picture.
+
+    Attributes:
+        headline: The verdict.
+        subtitle: The file, and the place of the fault in it.
+        reason: Why the history is rejected or inconclusive.
+        total: The number of operations in the history.
+        context: Operations to draw where there is room, the most important first.
+        order: A possible order in which operations took effect; for a rejection, of those before the fault.
+        marked: The operations that contradict each other, by their letters. They are always drawn.
+        impossible: The marked operation whose response is rejected.
+        arrows: The dependencies of a cycle of transactions.
+        notes: Sentences about the marked operations.
+    """
+
+    headline: str
+    subtitle: str
+    reason: str
+    total: int
+    context: Sequence[ClientCall]
+    order: Sequence[ClientCall] = ()
+    marked: Mapping[ClientCall, str] = field(default_factory=dict)
+    impossible: ClientCall | None = None
+    arrows: Sequence[Precedence] = ()
+    notes: Sequence[str] = ()
+
+
+def headline(judgement: HistoryJudgement) -> str:
+    level = judgement.consistency
+    is_adjective = level.endswith("able")
+    match judgement.verdict:
+        case "accept":
+            return f"The history is {level}" if is_adjective else f"The history satisfies {level}"
+        case "reject":
+            return f"The history is not {level}" if is_adjective else f"The history violates {level}"
+    return "The history is inconclusive"
+
+
+def scene_of(judgement: HistoryJudgement) -> Scene:
+    calls = judgement.history.calls
+    rejection = judgement.rejection
+    impossible = judgement.impossible
+    if not (rejection and impossible):
+        # The orders of several keys are independent: their numbers would look like one order.
+        order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
+        return Scene(headline(judgement), judgement.subject, judgement.why, len(calls), calls[:MAX_DRAWN], order)
+
+    arrows: Sequence[Precedence] = ()
+    if judgement.explanation:
+        explanation = judgement.explanation
+        contradiction = {*explanation.needed, impossible}
+        marked = lettered(contradiction, impossible)
+        related = list(cut(explanation.part.calls, explanation.position))
+        order = explanation.found.order
+        notes = [f"Possible state before {marked[impossible]}: {rejection.before['state']}"]
+        if not explanation.is_minimal:
+            notes.append("Fewer or other operations may be enough for the contradiction; the report says more.")
+    else:
+        assert judgement.anomaly
+        anomaly = judgement.anomaly
+        contradiction = set(anomaly.calls)
+        marked = lettered(contradiction, impossible)
+        order = ()
+        notes = list(cycle_notes(anomaly, marked))
+        if anomaly.cycles:
+            arrows = [edge for edge in anomaly.cycles[0].edges if edge.earlier in marked and edge.later in marked]
+            related = []  # a cycle is complete in itself, and its arrows need the room
+        else:
+            related = [call for call in calls if call.operation.key == impossible.operation.key]
+
+    reason = rejection.reason
+    if len(contradiction) > len(marked):
+        reason = f"only the last {len(marked)} of {len(contradiction):,} contradicting operations are drawn; {reason}"
+    return Scene(
+        headline=headline(judgement),
+        subtitle=f"{judgement.subject}, {rejection.where}",
+        reason=reason,
+        total=len(calls),
+        context=neighbours(marked, [call for call in related if call not in contradiction]),
+        order=order,
+        marked=marked,
+        impossible=impossible,
+        arrows=arrows,
+        notes=notes,
+    )
+
+
+def lettered(contradiction: set[ClientCall], impossible: ClientCall) -> dict[ClientCall, str]:
+    """Give operations letters in the order of their invocations. Of too many, keep the impossible one and the last."""
+    others = sorted(contradiction - {impossible}, key=lambda call: call.number)
+    kept = sorted([*others[-(MAX_MARKED - 1) :], impossible], key=lambda call: call.number)
+    return dict(zip(kept, LETTERS, strict=False))
+
+
+def neighbours(marked: Mapping[ClientCall, str], others: Sequence[ClientCall]) -> list[ClientCall]:
+    """Return a few operations that begin or end near an event of a marked one, the nearest first."""
+    distances: dict[int, int] = {}  # by position: the distance to the nearest event of a marked operation
+    for distance in range(MAX_CONTEXT_DISTANCE + 1):
+        for call in marked:
+            for position in call.positions:
+                distances.setdefault(position - distance, distance)
+                distances.setdefault(position + distance, distance)
+
+    def distance_of(call: ClientCall) -> int:
+        return min(distances.get(position, MAX_CONTEXT_DISTANCE + 1) for position in call.positions)
+
+    if len(others) > MAX_CONTEXT:
+        others = [call for call in others if distance_of(call) <= MAX_CONTEXT_DISTANCE]
+    return sorted(others, key=distance_of)[:MAX_CONTEXT]
+
+
+def cycle_notes(anomaly: Anomaly, marked: Mapping[ClientCall, str]) -> Iterator[str]:
+    """Yield a sentence for each arrow."""
+    if not anomaly.cycles:
+        return
+    for edge in anomaly.cycles[0].edges:
+        if edge.earlier in marked and edge.later in marked:
+            yield f"{marked[edge.earlier]} precedes {marked[edge.later]}, {edge.reason} ({edge.kind})"
+    if len(anomaly.cycles) > 1:
+        yield "Every other order of the writes leads to another cycle; see the report."
