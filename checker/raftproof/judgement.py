@@ -1,4 +1,4 @@
-"""The answers of the oracle: accept, differs, reject or inconclusive, with their reasons and assumptions.
+"""The answers of `raftproof judge`: accept, differs, reject or inconclusive, with their reasons and assumptions.
 
 An accept covers everything that was read; nothing is skipped. The answer is inconclusive, with the reason, if a limit
 was reached or the recording has too little data.
@@ -19,9 +19,13 @@ UNSAFE_MEANS = (
 class Rejection:
     """The first event that no correct system could show.
 
-    `where` has the number of the event and its line, `event` a description, `rule` the violated action of the
-    specification or property, `reason` the false condition. `before` is the known state before the event, `after` the
-    state or result that the event reports.
+    Attributes:
+        where: The number of the event, and its line.
+        event: A description of the event.
+        rule: The violated property, or action of the specification.
+        reason: The condition that is false.
+        before: The known state before the event.
+        after: The state or result that the event reports.
     """
 
     where: str
@@ -31,13 +35,25 @@ class Rejection:
     before: Mapping[str, Any] = field(default_factory=dict)
     after: Mapping[str, Any] = field(default_factory=dict)
 
+    def lines(self) -> Iterator[str]:
+        """Yield its part of a report."""
+        yield f"  {self.event}"
+        yield f"  breaks {self.rule}: {self.reason}"
+        for title, values in (("before", self.before), ("reported", self.after)):
+            if values:
+                yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
+
 
 @dataclass(frozen=True)
 class Difference:
     """A kind of events that the specification does not know, although no property of Raft is violated.
 
-    `first` is the first of them, `count` their number. `condition` is the name of the false condition, as `--allow`
-    takes it. `is_unsafe`: the proof of Raft's safety needs this condition. `is_allowed`: the caller accepts them.
+    Attributes:
+        first: The first of these events.
+        condition: The name of the false condition, as `--allow` takes it.
+        is_unsafe: Whether the proof of Raft's safety needs this condition.
+        count: The number of these events.
+        is_allowed: Whether the caller accepts them.
     """
 
     first: Rejection
@@ -58,11 +74,19 @@ class Difference:
 
 @dataclass(frozen=True)
 class Judgement:
-    """The answer about one trace, history or peer.
+    """The answer about one trace, history or adapter. `verdict` has it in a word, `str()` as a report.
 
-    `checked` counts the judged events, in units of `unit` ("events", "operations", "steps"); on a reject, those before
-    the rejected one. `against` names the specification, `differences` are those from it, and `why` is the reason if the
-    answer is inconclusive. `details` has further facts for the report, in order; a tuple has one line for each item.
+    Attributes:
+        subject: What was judged, such as the name of a file.
+        checked: How many events were judged; for a rejection, those before the rejected one.
+        unit: The word for them: "events", "operations" or "steps".
+        against: The specification or model.
+        assumptions: What the answer depends on, besides the recording.
+        rejection: The first event that violates a property, if there is one.
+        why: The reason if the answer is inconclusive; otherwise "".
+        details: Further facts for the report, in order. A tuple gets a line for each item.
+        seconds: How long it took.
+        differences: The differences from the specification that violate no property.
     """
 
     subject: str
@@ -79,8 +103,10 @@ class Judgement:
     @property
     def verdict(self) -> Verdict:
         """The answer: a rejection counts more than a reason `why`, and that more than differences."""
-        if self.rejection or self.why:
-            return "reject" if self.rejection else "inconclusive"
+        if self.rejection:
+            return "reject"
+        if self.why:
+            return "inconclusive"
         return "accept" if all(difference.is_allowed for difference in self.differences) else "differs"
 
     @property
@@ -106,14 +132,10 @@ class Judgement:
 
     def _lines(self) -> Iterator[str]:
         """Yield the report line by line; the first line has the answer."""
-        rejection, counted = self.rejection, f"{self.checked:,} {self.unit}"
+        counted = f"{self.checked:,} {self.unit}"
         yield f"{self.verdict.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
-        if rejection:
-            yield f"  {rejection.event}"
-            yield f"  breaks {rejection.rule}: {rejection.reason}"
-            for title, values in (("before", rejection.before), ("reported", rejection.after)):
-                if values:
-                    yield f"  {title}: " + ", ".join(f"{name} {value}" for name, value in values.items())
+        if self.rejection:
+            yield from self.rejection.lines()
             if self.checked:
                 yield f"  the {counted} before it " + ("violate no property" if self.differences else "are allowed")
         elif self.why:
@@ -121,7 +143,7 @@ class Judgement:
         if self.differences:
             yield "differences from the specification:"
             yield from (f"  {difference}" for difference in self.differences)
-        if self.unsafe and not rejection:
+        if self.unsafe and not self.rejection:
             yield UNSAFE_MEANS
         yield f"checked against {self.against}"
         yield from (f"assuming {assumption}" for assumption in self.assumptions)

@@ -5,6 +5,7 @@ import sys
 import zlib
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from io import BufferedReader
 from itertools import chain
 from pathlib import Path
 from typing import IO, Any
@@ -14,12 +15,15 @@ from raftproof.errors import FormatError
 MAX_LINE_BYTES = 16 * 2**20
 """Limit in bytes, so that an invalid file cannot fill the memory."""
 
+GZIP_MAGIC = b"\x1f\x8b"
+
 
 class Lines:
     """The lines of a file without their line ends. `number` is that of the latest line, from 1."""
 
     def __init__(self, name: str, stream: IO[bytes]) -> None:
-        self.name, self._stream = name, stream
+        self.name = name
+        self._stream = stream
         self.number = 0
         self._lines = self._read()
         self._peeked: list[str] = []
@@ -30,7 +34,8 @@ class Lines:
         return self._peeked[0]
 
     def __iter__(self) -> Iterator[str]:
-        peeked, self._peeked = self._peeked, []
+        peeked = self._peeked
+        self._peeked = []
         return chain(peeked, self._lines)
 
     def _read(self) -> Iterator[str]:
@@ -58,7 +63,8 @@ def open_lines(name: str) -> Iterator[Lines]:
     with ExitStack() as files:
         try:
             stream: Any = sys.stdin.buffer if name == "-" else files.enter_context(Path(name).open("rb"))
-            if hasattr(stream, "peek") and stream.peek(2).startswith(b"\x1f\x8b"):
+            # The content decides, not the name: stdin has none. A replaced stdin may be unable to peek.
+            if isinstance(stream, BufferedReader) and stream.peek(2).startswith(GZIP_MAGIC):
                 stream = files.enter_context(gzip.open(stream))
         except OSError as error:
             raise FormatError(name, 0, f"cannot be read: {error.strerror}") from error

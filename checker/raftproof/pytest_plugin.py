@@ -4,7 +4,7 @@
         judge.history("history.jsonl", format="json", model="etcd")
         judge.trace("trace.ndjson", format="etcd")
 
-Every run of pytest imports this package, so it imports the oracle only when a test needs it.
+Every run of pytest imports this module, so it imports the judges only when a test needs them.
 """
 
 from __future__ import annotations
@@ -30,14 +30,32 @@ class Judge:
     def history(
         self, source: str | Path | Iterable[ClientEvent], *, allow_inconclusive: bool = False, **options: Any
     ) -> Judgement:
-        """Judge a history of clients, with the options of `raftproof.judge_history`."""
+        """Judge a history of clients.
+
+        Args:
+            source: A file, or the events themselves.
+            allow_inconclusive: Whether the test goes on after an inconclusive answer.
+            **options: Those of `raftproof.judge_history`.
+
+        Returns:
+            The judgement, unless the test fails.
+        """
         __tracebackhide__ = True
         from raftproof.history import judge_history
 
         return judged(lambda: judge_history(source, **options), allow_inconclusive)
 
     def trace(self, file: str | Path, *, allow_inconclusive: bool = False, **options: Any) -> Judgement:
-        """Judge a trace of a cluster, with the options of `raftproof.judge_trace`."""
+        """Judge a trace of a cluster.
+
+        Args:
+            file: The trace.
+            allow_inconclusive: Whether the test goes on after an inconclusive answer.
+            **options: Those of `raftproof.judge_trace`.
+
+        Returns:
+            The judgement, unless the test fails.
+        """
         __tracebackhide__ = True
         from raftproof.conformance import judge_trace
 
@@ -53,7 +71,8 @@ def judged(judge: Callable[[], Judgement], allow_inconclusive: bool) -> Judgemen
         judgement = judge()
     except RaftproofError as error:
         pytest.fail(str(error), pytrace=False)
-    if not judgement.is_accepted and not (judgement.verdict == "inconclusive" and allow_inconclusive):
+    passing = ("accept", "inconclusive") if allow_inconclusive else ("accept",)
+    if judgement.verdict not in passing:
         pytest.fail(str(judgement), pytrace=False)
     return judgement
 

@@ -1,4 +1,11 @@
-"""Judge whether the histories of a store's clients are linearizable."""
+"""Judge whether the histories of a store's clients are linearizable or serializable. This package knows no Raft.
+
+Start at `judge`. A file goes through these modules:
+
+- `loading` reads it in one of the `formats` as `events`, and chooses one of the `models` from the `catalogue`.
+- `parts` splits it by keys, and `linearizability` searches each part.
+- `explanation` finds the few operations that cause a rejection, and `details` puts the `result` into words.
+"""
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation
 from raftproof.history.judge import judge_history

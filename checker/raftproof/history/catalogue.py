@@ -59,9 +59,14 @@ MODELS: dict[str, Callable[[str], Model]] = {
 """The models by name; a model may depend on the format. To add a model, write a `Model` and add a row here."""
 
 ALIASES = {
-    "cas-register": "register", "lin-kv": "register", "fifo-queue": "queue", "set-full": "set", "g-set": "set",
-    "txn-list-append": "list-append", "txn-rw-register": "rw-register",
-}  # fmt: skip
+    "cas-register": "register",
+    "lin-kv": "register",
+    "fifo-queue": "queue",
+    "set-full": "set",
+    "g-set": "set",
+    "txn-list-append": "list-append",
+    "txn-rw-register": "rw-register",
+}
 """Other names of the models in Jepsen, Knossos and Maelstrom."""
 
 

@@ -1,10 +1,15 @@
-"""Histories: the requests of clients and their responses, in order."""
+"""Histories: the requests of clients and their responses, in order.
+
+A reader of a format yields a `ClientEvent` for each line. `paired` joins each invocation with its completion into a
+`ClientCall`, and collects these in a `ClientHistory`. All checks work on calls, and compare the *positions* of their
+events, never times: the order of the lines is what a recorder can know exactly.
+"""
 
 from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
 from enum import Enum
-from typing import Any, Literal, get_args
+from typing import Any, Literal, NamedTuple, get_args
 
 from raftproof.errors import FormatError
 from raftproof.history.values import same, short_text, text_of
@@ -33,7 +38,17 @@ SILENT = frozenset({"write", "put", "append", "delete", "add", "acquire", "relea
 
 @dataclass(frozen=True)
 class Operation:
-    """A request of a client: a function, its argument, and a key if the store has keys."""
+    """A request of a client.
+
+    Attributes:
+        function: Such as "read" or "put".
+        key: The key, if the store has keys.
+        value: The argument, such as the value to write.
+
+    Example:
+        >>> print(Operation("cas", "x", (1, 2)))
+        cas "x" [1 2]
+    """
 
     function: str
     key: Hashable | None = None
@@ -47,10 +62,18 @@ class Operation:
 class ClientEvent:
     """One line of a history: a process invokes an operation or completes it.
 
-    The types of completions are `ok` (it took effect, with `result`), `fail` (it did not take effect) and `info`
-    (unknown: it may take effect at any later time, or never). `is_stale` marks reads that may return old data, such as
-    etcd's serializable reads. `line` is 0 for events without a file. `time` only matters if it goes back. `error` is
-    the reason of a `fail`; it counts if it shows the state of the store, like "key-does-not-exist".
+    Attributes:
+        type: "invoke" for a request. A completion is "ok" (it took effect), "fail" (it did not) or "info" (unknown: it
+            may take effect at any later time, or never).
+        process: The client. It has one open operation at a time.
+        function: Such as "read" or "put".
+        key: The key, if the store has keys. A completion may repeat it.
+        value: The argument. A completion may repeat it.
+        result: The response of an "ok".
+        time: In any unit. It only matters if it goes back.
+        line: The line in the file; 0 without a file.
+        is_stale: In an invocation: the read may return old data, like etcd's serializable reads.
+        error: The reason of a "fail". It counts if it shows the state of the store, like "key-does-not-exist".
     """
 
     type: EventType
@@ -67,10 +90,18 @@ class ClientEvent:
 
 @dataclass(slots=True, unsafe_hash=True)
 class ClientCall:
-    """An operation from its invocation to its completion. `completed` is None without a known result.
+    """An operation from its invocation to its completion. Positions count the events of the history from 0.
 
-    Positions count the events of the history from 0; `invoked` and `completed` are positions. The judge moves
-    `invoked` back for a read that `is_stale`, even below 0.
+    Attributes:
+        number: Its index in `ClientHistory.calls`.
+        process: The client.
+        operation: The request.
+        result: The response, or UNKNOWN.
+        invoked: The position of the invocation. For a stale read, the judge moves it back, even below 0.
+        completed: The position of the completion; None if the result is unknown.
+        line: The line of the invocation; 0 without a file.
+        completion_line: The line of the completion; 0 without one.
+        is_stale: Whether it is a read that may return old data.
     """
 
     number: int
@@ -119,13 +150,29 @@ def process_text(process: Hashable) -> str:
     return process if isinstance(process, str) else text_of(process)
 
 
+class Invocation(NamedTuple):
+    """An operation that is still open."""
+
+    position: int
+    event: ClientEvent
+
+
 @dataclass
 class ClientHistory:
     """All operations of a history.
 
-    `calls` may have taken effect or have a result, `failed` have neither. `refused` counts the `calls` whose result is
-    the reason of a failure, `unfinished` the operations without a completion, and `notes` other events. `initial` is
-    the initial value of the store in the form of its model, if it is known.
+    Attributes:
+        name: The name of the file, for reports.
+        calls: The operations that have a result or may have taken effect, in the order of their invocations.
+        failed: The operations that had no effect and show nothing.
+        refused: How many of the `calls` have the reason of a failure as their result.
+        unfinished: How many operations have no completion.
+        events: The number of events.
+        notes: How many lines of other kinds the file has, by their description.
+        initial: The initial value of the store in the form of its model, or UNKNOWN.
+        independent: Whether Jepsen's values are pairs [key value]; None lets the reader decide.
+        assumptions: What the reader had to guess.
+        times: The time of each event, or None.
     """
 
     name: str
@@ -137,28 +184,30 @@ class ClientHistory:
     notes: Counter[str] = field(default_factory=Counter)
     initial: Any = UNKNOWN
     independent: bool | None = None
-    """Whether Jepsen's values are pairs [key value]; None lets the reader decide."""
     assumptions: list[str] = field(default_factory=list)
     times: list[Any] = field(default_factory=list)
-    """The time of each event, or None."""
 
-    def add(self, invoked: int, invocation: ClientEvent, position: int, completion: ClientEvent | None) -> None:
-        """Add an operation. `invoked` and `position` are the positions of its events."""
-        kind = completion.type if completion else "info"
-        calls = self.failed if kind == "fail" else self.calls
-        calls.append(
-            ClientCall(
-                0,
-                invocation.process,
-                Operation(invocation.function, invocation.key, invocation.value),
-                completion.result if completion and kind == "ok" else UNKNOWN,
-                invoked,
-                position if kind == "ok" else None,
-                invocation.line,
-                completion.line if completion else 0,
-                invocation.is_stale,
-            )
+    def add(self, invocation: Invocation, completion: ClientEvent | None) -> None:
+        """Add an operation. Its completion, if it has one, is the next event."""
+        request = invocation.event
+        call = ClientCall(
+            number=0,
+            process=request.process,
+            operation=Operation(request.function, request.key, request.value),
+            result=UNKNOWN,
+            invoked=invocation.position,
+            completed=None,
+            line=request.line,
+            completion_line=completion.line if completion else 0,
+            is_stale=request.is_stale,
         )
+        if completion and completion.type == "ok":
+            call.result = completion.result
+            call.completed = self.events
+        if completion and completion.type == "fail":
+            self.failed.append(call)
+        else:
+            self.calls.append(call)
 
 
 def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHistory:
@@ -166,28 +215,28 @@ def paired(history: ClientHistory, events: Iterable[ClientEvent]) -> ClientHisto
 
     Raises FormatError, with the line, for an event that does not match the earlier ones.
     """
-    pending: dict[Hashable, tuple[int, ClientEvent]] = {}
+    pending: dict[Hashable, Invocation] = {}
     for event in events:
         try:
             if event.type not in EVENT_TYPES:
                 raise ValueError(f"invalid type {event.type!r}: expected {', '.join(EVENT_TYPES)}")
             if event.type != "invoke":
-                history.add(*invocation_of(event, pending), history.events, event)
+                history.add(invocation_of(event, pending), event)
             elif event.process in pending:
-                before = pending[event.process][1]
+                before = pending[event.process].event
                 raise ValueError(
                     f"process {process_text(event.process)} invokes {event.function} before its {before.function} of "
                     f"line {before.line} has completed: a process can only have one operation at a time"
                 )
             else:
-                pending[event.process] = (history.events, event)
+                pending[event.process] = Invocation(history.events, event)
         except ValueError as error:
             raise FormatError(history.name, event.line, str(error)) from error
         history.events += 1
         history.times.append(event.time)
     history.unfinished = len(pending)
-    for invoked, event in pending.values():
-        history.add(invoked, event, history.events, None)
+    for invocation in pending.values():
+        history.add(invocation, None)
     history.calls = numbered(history.calls)
     return history
 
@@ -208,7 +257,8 @@ def in_order_of_time(history: ClientHistory) -> ClientHistory | None:
     spans = [(times[call.invoked], times[call.completed]) for call in history.calls if call.completed is not None]
     if all(start == end for start, end in spans) or any(end < start for start, end in spans):
         return None  # the completions only repeat the times of their invocations, or a clock was set back
-    positions = {old: new for new, old in enumerate(sorted(range(len(times)), key=times.__getitem__))}
+    by_time = sorted(range(len(times)), key=times.__getitem__)
+    positions = {old: new for new, old in enumerate(by_time)}
 
     def moved(call: ClientCall) -> ClientCall:
         completed = None if call.completed is None else positions[call.completed]
@@ -217,19 +267,19 @@ def in_order_of_time(history: ClientHistory) -> ClientHistory | None:
     return replace(history, calls=numbered(map(moved, history.calls)), failed=list(map(moved, history.failed)))
 
 
-def invocation_of(event: ClientEvent, pending: dict[Hashable, tuple[int, ClientEvent]]) -> tuple[int, ClientEvent]:
+def invocation_of(event: ClientEvent, pending: dict[Hashable, Invocation]) -> Invocation:
     """Remove and return the invocation that an event completes. Raises ValueError if it does not match."""
     if event.process not in pending:
         raise ValueError(f"{event.type} {event.function}: process {process_text(event.process)} has no open operation")
-    invoked, invocation = pending.pop(event.process)
-    for name in ("function", "key", "value"):
-        ours, theirs = getattr(invocation, name), getattr(event, name)
+    invocation = pending.pop(event.process)
+    request = invocation.event
+    for ours, theirs in ((request.function, event.function), (request.key, event.key), (request.value, event.value)):
         if theirs is not None and theirs is not ours and not same(ours, theirs):
             raise ValueError(
                 f"process {process_text(event.process)} completes {text_of(theirs)}, but invoked {text_of(ours)} "
-                f"in line {invocation.line}"
+                f"in line {request.line}"
             )
-    return invoked, invocation
+    return invocation
 
 
 def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
@@ -240,4 +290,5 @@ def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
 
 
 def forgotten(call: ClientCall) -> ClientCall:
+    """Return an operation as if its client had received no response."""
     return replace(call, result=UNKNOWN, completed=None)

@@ -21,7 +21,7 @@ from raftproof.history.events import (
     Unknown,
     paired,
 )
-from raftproof.history.formats.jepsen import shortened
+from raftproof.history.formats.jepsen import quoted
 from raftproof.history.formats.json_lines import READS
 from raftproof.history.models.base import Model, SingleValueModel
 from raftproof.history.refusals import Refusal, refusal_of
@@ -148,7 +148,7 @@ def unsupported(model: Model, history: ClientHistory) -> Iterator[tuple[int, str
     for call in history.calls:
         value = model.seen(call.operation, call.result)
         if isinstance(value, COLLECTIONS) and type(value) not in written:
-            yield call.completion_line, f"it does not support the result {shortened(text_of(value))} without its write"
+            yield call.completion_line, f"it does not support the result {quoted(text_of(value))} without its write"
 
 
 def require_nothing_ignored(model: Model, call: ClientCall) -> None:

@@ -7,7 +7,7 @@ from raftproof.history.values import Items, name_of, to_hashable
 
 
 class Refusal(Enum):
-    """Why a store that was reachable refused an operation."""
+    """Why a store that was reachable refused an operation. `Model.refusals` turns these into results."""
 
     NOT_FOUND = "not found"
     MISMATCH = "mismatch"
@@ -40,12 +40,17 @@ from their own memory, without asking the store.
 
 def refusal_of(error: Any) -> Refusal | None:
     """Return the refusal that an error names: as a whole, at the start of a list, or as a value of a map."""
-    match error := to_hashable(error):
+    error = to_hashable(error)
+    match error:
         case tuple():
             names = list(error[:1])
         case Items(pairs):
             names = [value for _, value in pairs]
         case _:
             names = [error]
-    found = {REFUSALS.get((name_of(name) or "").lower().replace("_", "-").replace(" ", "-")) for name in names} - {None}
+    found = {REFUSALS.get(normal_form(name)) for name in names} - {None}
     return found.pop() if len(found) == 1 else None
+
+
+def normal_form(name: Any) -> str:
+    return (name_of(name) or "").lower().replace("_", "-").replace(" ", "-")

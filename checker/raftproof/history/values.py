@@ -1,6 +1,9 @@
 """Values in histories as hashable Python values that also compare by type.
 
 Numbers, strings and None stay as they are. Lists become tuples, mappings `Items`, sets frozensets, keywords `Name`s.
+
+In Python, True equals 1. A store that returns true for 1 is wrong, so compare values with `same`, and use `distinct`
+for the keys of dictionaries and sets.
 """
 
 import json
@@ -138,6 +141,7 @@ def short_text(value: Any, most: int = 200) -> str:
 
 
 def text_of(value: Any) -> str:
+    """Return a value as text, in the style of EDN."""
     match value:
         case None:
             return "nil"

@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterator
 from fractions import Fraction
 from functools import lru_cache
 from io import BytesIO
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.history.values import Name, distinct, number_of, to_hashable
@@ -41,7 +41,13 @@ CLOSING = {"[": "]", "(": ")", "{": "}", "#{": "}"}
 MAX_DEPTH = 64
 TAG = Name("#")
 
-Token = tuple[str, str]
+
+class Token(NamedTuple):
+    """`kind` is the name of a group in TOKEN."""
+
+    kind: str
+    text: str
+
 
 keyword = lru_cache(maxsize=1024)(Name)
 
@@ -59,9 +65,10 @@ class EdnReader:
 
         Raises FormatError, with the line, for invalid EDN.
         """
-        token, closing = self._next(0), ""
-        if token is not None and token[0] == "open" and token[1] in "[(":
-            closing = CLOSING[token[1]]
+        token = self._next(0)
+        closing = ""
+        if token is not None and token.kind == "open" and token.text in "[(":
+            closing = CLOSING[token.text]
             token = self._next(0)
         while token is not None and token != ("close", closing):
             self.line = self._lines.number
@@ -69,8 +76,9 @@ class EdnReader:
             token = self._next(0)
         if closing and token is None:
             raise self._lines.error(f"the file ends without {closing}")
-        if closing and (token := self._next(0)) is not None:
-            raise self._lines.error(f"unexpected {token[1]} after the end of the history")
+        extra = self._next(0) if closing else None
+        if extra is not None:
+            raise self._lines.error(f"unexpected {extra.text} after the end of the history")
 
     def _split(self) -> Iterator[Token]:
         """Yield the tokens; a string may span several lines."""
@@ -83,11 +91,12 @@ class EdnReader:
                     raise self._lines.error(f"invalid EDN: {line[position:].lstrip()[:20]!r}")
                 kind = str(read.lastgroup)
                 if kind == "unclosed":
-                    line, position = self._whole_string(line[read.start(kind) :], lines), 0
+                    line = self._whole_string(line[read.start(kind) :], lines)
+                    position = 0
                     continue
                 position = read.end()
                 if kind != "space":
-                    yield kind, read[kind]
+                    yield Token(kind, read[kind])
 
     def _whole_string(self, first: str, lines: Iterator[str]) -> str:
         parts = [first]
@@ -101,7 +110,7 @@ class EdnReader:
         """Return the next token after the values that #_ discards."""
         discarded = 0
         while (token := next(self._tokens, None)) is not None or discarded:
-            if token is not None and token[0] == "discard":
+            if token is not None and token.kind == "discard":
                 discarded += 1
             elif discarded:
                 self._value(token, depth + 1)
@@ -142,7 +151,8 @@ class EdnReader:
 
     def _collection(self, opening: str, depth: int) -> Any:
         items = []
-        while (token := self._next(depth)) != ("close", CLOSING[opening]):
+        closing = Token("close", CLOSING[opening])
+        while (token := self._next(depth)) != closing:
             items.append(self._value(token, depth))
         if opening in "[(":
             return tuple(items)
@@ -181,6 +191,7 @@ def edn_value(text: str) -> Hashable:
         raise ValueError(error.what) from error
     if len(items) != 1:
         raise ValueError("unexpected ]")
-    if len(values := items[0]) != 1:
+    (values,) = items
+    if len(values) != 1:
         raise ValueError(f"found {len(values)} values instead of one")
     return to_hashable(values[0])

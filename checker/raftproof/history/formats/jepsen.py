@@ -22,8 +22,7 @@ import re
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from decimal import Decimal
 from fractions import Fraction
-from itertools import count
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftproof.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
 from raftproof.history.formats.edn import EdnReader, edn_value
@@ -58,6 +57,8 @@ PORCUPINE_LINE = re.compile(
     r'\{:process (\d{1,18}), :type :(invoke|ok), :f :(get|put|append), :key "([^"\\]*)", :value (?:nil|"([^"\\]*)")\}'
 )
 
+START_OF_ITEM = re.compile(r"[^\s,]")
+
 READS = frozenset({"read", "get", "dequeue", "drain"})
 """Functions whose completion has its result in :value."""
 
@@ -73,7 +74,14 @@ JSON = json.JSONDecoder(
 )
 
 
-def shortened(text: str) -> str:
+class Located(NamedTuple):
+    """A value of a file that should be an event, and its line."""
+
+    line: int
+    item: Any
+
+
+def quoted(text: str) -> str:
     return repr(text if len(text) <= 60 else text[:57] + "...")
 
 
@@ -83,8 +91,9 @@ def read_register_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
     for line in filter(str.strip, lines):
         read = REGISTER_LINE.fullmatch(line)
         if not read:
-            raise lines.error(f"invalid event of a Jepsen register log: {shortened(line)}")
-        yield register_event(lines, int(read[1]), read[2], read[3], read[4])  # type: ignore[arg-type]
+            raise lines.error(f"invalid event of a Jepsen register log: {quoted(line)}")
+        process, kind, function, value = read.groups()
+        yield register_event(lines, int(process), kind, function, value)  # type: ignore[arg-type]
 
 
 def register_event(lines: Lines, process: int, kind: EventType, function: str, text: str) -> ClientEvent:
@@ -96,10 +105,10 @@ def register_event(lines: Lines, process: int, kind: EventType, function: str, t
     if function == "cas":
         pair = PAIR.fullmatch(text)
         if not pair:
-            raise lines.error(f":cas needs [old new], not {shortened(text)}")
+            raise lines.error(f":cas needs [old new], not {quoted(text)}")
         value = (int(pair[1]), int(pair[2]))
     elif not VALUE.fullmatch(text):
-        raise lines.error(f":{function} needs a number or nil, not {shortened(text)}")
+        raise lines.error(f":{function} needs a number or nil, not {quoted(text)}")
     elif text != "nil":
         value = int(text)
     if (kind, function) == ("fail", "cas"):
@@ -113,46 +122,51 @@ def read_edn_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEve
     Raises FormatError, with the line, for an invalid event.
     """
     reader = EdnReader(lines)
-    return events_of(lines, history, ((reader.line, item) for item in reader.items()))
+    return events_of(lines, history, (Located(reader.line, item) for item in reader.items()))
 
 
 def read_jepsen_json(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of Jepsen in JSON: an array of objects, or only the objects."""
+    return events_of(lines, history, json_items(lines, history))
 
-    def items() -> Iterator[tuple[int, Any]]:
-        text = "\n".join(lines).rstrip()
-        gap = re.compile(r"[^\s,]")
-        line, start = skipped + 1, 0
-        end = text.index("[") + 1 if text.lstrip().startswith("[") and text.endswith("]") else 0
-        text = text[:-1] if end else text
-        numbers, is_one_line = count(1), "\n" not in text
-        if is_one_line:
-            history.assumptions.append("a line for each event: the file has only one, so this report counts events")
-        while found := gap.search(text, end):
-            line, start = line + text.count("\n", start, found.start()), found.start()
-            try:
-                item, end = JSON.raw_decode(text, start)
-                to_hashable(item)
-            except (ValueError, RecursionError) as error:
-                raise lines.error(f"invalid JSON: {error}", line) from error
-            if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
-                raise lines.error('"revision" and "serializable" need --format json, with one object a line', line)
-            yield next(numbers) if is_one_line else line, item
 
-    skipped = max(0, lines.number - 1)
-    return events_of(lines, history, items())
+def json_items(lines: Lines, history: ClientHistory) -> Iterator[Located]:
+    """Yield the objects one by one. Decoding the whole array at once would lose their lines."""
+    line = max(1, lines.number)  # empty lines at the start are already read
+    text = "\n".join(lines).rstrip()
+    start = 0
+    end = 0  # of the latest object
+    if text.lstrip().startswith("[") and text.endswith("]"):
+        end = text.index("[") + 1
+        text = text[:-1]
+    is_one_line = "\n" not in text
+    if is_one_line:
+        history.assumptions.append("a line for each event: the file has only one, so this report counts events")
+    count = 0
+    while found := START_OF_ITEM.search(text, end):
+        line += text.count("\n", start, found.start())
+        start = found.start()
+        count += 1
+        try:
+            item, end = JSON.raw_decode(text, start)
+            to_hashable(item)  # only to refuse values that are nested too deeply
+        except (ValueError, RecursionError) as error:
+            raise lines.error(f"invalid JSON: {error}", line) from error
+        if isinstance(item, dict) and (item.get("revision") is not None or item.get("serializable")):
+            raise lines.error('"revision" and "serializable" need --format json, with one object a line', line)
+        yield Located(count if is_one_line else line, item)
 
 
 def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
     """Yield the events of history.txt or jepsen.log: process, type, function, value and maybe an error."""
 
-    def items() -> Iterator[tuple[int, Any]]:
+    def items() -> Iterator[Located]:
         is_history = False
         for line in filter(str.strip, lines):
             found = TEXT_LINE.fullmatch(line.lstrip())
             is_history |= bool(found)
             if not found and DAMAGED_TEXT_LINE.search(line):
-                raise lines.error(f"expected a process, a type, a function and a value, not {shortened(line)}")
+                raise lines.error(f"expected a process, a type, a function and a value, not {quoted(line)}")
             if not found or found[1].startswith(":"):
                 history.notes["lines that are no events of clients"] += 1
                 continue
@@ -161,9 +175,10 @@ def read_text_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             except ValueError as error:
                 raise lines.error(str(error)) from error
             if len(columns) < 4:
-                raise lines.error(f"the event has no value: {shortened(line)}")
+                raise lines.error(f"the event has no value: {quoted(line)}")
             event = dict(zip(("process", "type", "f", "value"), columns, strict=False))
-            yield lines.number, event | {"error": columns[4] if len(columns) == 5 else error_column(found[1])}
+            event["error"] = columns[4] if len(columns) == 5 else error_column(found[1])
+            yield Located(lines.number, event)
         if not is_history:
             raise lines.error(NO_OPERATIONS, 0)
 
@@ -179,9 +194,11 @@ def error_column(event: str) -> Hashable:
         return text.lstrip("[").partition(" ")[0].removeprefix(":")
 
 
-def events_of(lines: Lines, history: ClientHistory, items: Iterable[tuple[int, Any]]) -> Iterator[ClientEvent]:
+def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
     """Yield the events in Jepsen's maps, which are given with their lines."""
-    events = list(filter(None, (edn_event(lines, history, line, fields) for line, fields in indexed(lines, items))))
+    # All events are read first, because only a later one may show whether the values are pairs.
+    parsed = [edn_event(lines, history, line, fields) for line, fields in indexed(lines, items)]
+    events = [event for event in parsed if event is not None]
     has_keys = are_independent(events) if history.independent is None else history.independent
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
@@ -219,12 +236,13 @@ def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientE
         yield event
 
 
-def indexed(lines: Lines, items: Iterable[tuple[int, Any]]) -> Iterator[tuple[int, Fields]]:
+def indexed(lines: Lines, items: Iterable[Located]) -> Iterator[tuple[int, Fields]]:
     """Yield the fields of events with their lines. Raises FormatError if their :index goes back."""
     latest = None
     for line, item in items:
         fields = fields_of(lines, line, item)
-        if type(index := fields.get("index")) is int and index >= 0:  # Jepsen writes -1 for no index
+        index = fields.get("index")
+        if type(index) is int and index >= 0:  # Jepsen writes -1 for no index
             if latest is not None and index < latest:
                 raise lines.error(f"the :index goes back from {latest} to {index}: sort the events by :index", line)
             latest = index
@@ -252,7 +270,9 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
     missing = [name for name in ("process", "type", "f") if name not in fields]
     if missing:
         raise lines.error(f"an event needs :process, :type and :f, but this one has no :{', :'.join(missing)}", line)
-    process, kind, function = fields["process"], name_of(fields["type"]), name_of(fields["f"])
+    process = fields["process"]
+    kind = name_of(fields["type"])
+    function = name_of(fields["f"])
     if kind not in EVENT_TYPES:
         expected = ", :".join(EVENT_TYPES)
         raise lines.error(f"invalid :type {text_of(fields['type'])}: expected :{expected}", line)
@@ -264,7 +284,8 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
     if function is None:
         raise lines.error(f"invalid :f {text_of(fields['f'])}: expected a keyword", line)
     if function == "cas" and isinstance(value, tuple) and len(value) == 3:
-        value = value[0], value[1:]
+        key, old, new = value
+        value = (key, (old, new))
     event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
     event.error = fields.get("error")
     event.time = fields["time"] if type(fields.get("time")) in (int, float, Decimal, Fraction) else None
@@ -279,20 +300,27 @@ def are_independent(events: Sequence[ClientEvent]) -> bool:
     """Return whether the values of a history are pairs [key value]."""
     requests = [event for event in events if event.type == "invoke" and event.key is None]
     for event in requests:
-        if (shown := shows_keys(event)) is not None:
+        shown = shows_keys(event)
+        if shown is not None:
             return shown
     # All reads already have their results. Without writes, the pairs may be balances.
-    return all(is_pair(event.value) for event in requests) and len({e.function in READS for e in requests}) == 2
+    has_reads = any(event.function in READS for event in requests)
+    has_writes = any(event.function not in READS for event in requests)
+    return has_reads and has_writes and all(is_pair(event.value) for event in requests)
 
 
 def shows_keys(event: ClientEvent) -> bool | None:
     """Return whether the values of a history are pairs [key value]; None if this event does not show it."""
     value: Any = event.value
     if event.function in (*READS, "acquire", "release"):
-        return is_pair(value) and (has_nil(value[1]) or None)
+        if not is_pair(value):
+            return False
+        return True if has_nil(value[1]) else None  # without nil, the pair may be a result that Knossos has copied
     if event.function == "txn":
         return is_pair(value) and not isinstance(value[0], tuple)
-    return is_pair(value) and is_pair(value[1]) if event.function == "cas" else None
+    if event.function == "cas":
+        return is_pair(value) and is_pair(value[1])
+    return None
 
 
 def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
@@ -308,7 +336,8 @@ def with_result(lines: Lines, event: ClientEvent) -> ClientEvent:
         if event.type == "ok" and event.result is not None and not same(event.result, event.value):
             problem = f'expected the result of {event.function} in "value"; "result" is of --format json'
             raise lines.error(problem, event.line)
-        event.value, event.result = None, event.value if event.type == "ok" else None
+        event.result = event.value if event.type == "ok" else None
+        event.value = None
     elif event.type == "ok" and event.function == "cas":
         event.result = True if event.result is None else event.result
     elif event.type in ("fail", "info"):

@@ -73,7 +73,8 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             read = EVENT.decode(line)
             error = to_hashable(read.error)
             time = EXACT.decode(line).get("time")
-            value, result = to_hashable(read.value), None if read.result is msgspec.UNSET else to_hashable(read.result)
+            value = to_hashable(read.value)
+            result = None if read.result is msgspec.UNSET else to_hashable(read.result)
         except (msgspec.DecodeError, RecursionError, ValueError) as problem:
             raise lines.error(f"invalid event of a JSON history: {problem}") from problem
         fault = fault_of(read)

@@ -7,14 +7,15 @@ from typing import Any, ClassVar, NamedTuple
 
 from raftproof.history.events import SILENT, UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
 from raftproof.history.refusals import Refusal
-from raftproof.history.values import ResultAtRevision, distinct, same, text_of, to_hashable
+from raftproof.history.values import ResultAtRevision, distinct, same, short_text, text_of, to_hashable
 
 State = Hashable
 
 StepCounter = Callable[[int], None]
 """Counts steps of work as configurations, and raises LimitError at a limit."""
 
-LINEARIZABLE, INVARIANTS = "linearizable", "invariants"
+LINEARIZABLE = "linearizable"
+INVARIANTS = "invariants"
 
 MIN_LOST_WRITES = 3
 """This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
@@ -58,10 +59,31 @@ class Anomaly(NamedTuple):
         return max(self.calls, key=lambda call: call.completed or 0)
 
 
+def require(is_valid: object, expected: str, value: Any) -> None:
+    """Raise ValueError for an invalid value, for `Model.check`. An unknown result is always valid."""
+    if not is_valid and value is not UNKNOWN:
+        raise ValueError(f"expected {expected}, not {short_text(value)}")
+
+
 class Model:
     """The sequential behaviour of a store. Derive your own models from this class.
 
-    A model has no mutable state: `step` is a pure function, and its results are cached.
+    A model needs `functions`, `initial` and `step`. The other methods check the input, or make the search faster. It
+    has no mutable state: `step` is a pure function, and its results are cached.
+
+    Example:
+        >>> from raftproof.history import ClientEvent, judge_history
+        >>> class Tickets(Model):
+        ...     functions = frozenset({"take"})
+        ...
+        ...     def initial(self):
+        ...         return 1
+        ...
+        ...     def step(self, state, operation, result):
+        ...         return state + 1 if result in (state, UNKNOWN) else None
+        >>> events = [ClientEvent("invoke", 0, "take"), ClientEvent("ok", 0, "take", result=2)]
+        >>> judge_history(events, model=Tickets()).verdict
+        'reject'
     """
 
     name: ClassVar[str] = "a model"
@@ -88,9 +110,15 @@ class Model:
         raise NotImplementedError
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
-        """Return the state after an operation with this result, None if the result is impossible.
+        """Apply an operation.
 
-        If `result` is UNKNOWN, return the state after the operation with any result.
+        Args:
+            state: The state before it.
+            operation: The request.
+            result: The recorded response, or UNKNOWN if any response is possible.
+
+        Returns:
+            The state after it, or None if the result is impossible in this state.
         """
         raise NotImplementedError
 
@@ -127,9 +155,10 @@ class Model:
         if len(answered) == history.refused:
             return "no operation succeeded"
         calls = (*history.calls, *history.failed)
-        last = max(ends)
+        last_observation = max(ends)
         first_write = min((call.invoked for call in calls if not self.is_read(call.operation, UNKNOWN)), default=0)
-        if last < first_write and any(call.invoked > last and call.completed is None for call in calls):
+        is_lost_later = any(call.invoked > last_observation and call.completed is None for call in calls)
+        if last_observation < first_write and is_lost_later:
             return "operations began to fail or time out before a response showed the state after a write"
         lost_writes = sum(call.completed is None and not self.is_read(call.operation, UNKNOWN) for call in calls)
         if lost_writes >= MIN_LOST_WRITES and all(map(self.shows_no_write, answered)):
@@ -189,6 +218,9 @@ class SingleValueModel(Model):
 
     `first` is the initial value. It has the functions `write` or `put` v, `cas` [old new], and `reads`, which returns
     the value. `unit` is the word for a key or register in the report.
+
+    Keys are judged separately, so a state is the value of one key. It is wrapped in a tuple, because the value may be
+    None, which as a result of `step` means "impossible".
     """
 
     without_value = frozenset({"read", "get", "delete"})
@@ -273,7 +305,16 @@ class SingleValueModel(Model):
 
 
 class Register(SingleValueModel):
-    """One value, initially nil, with `read`, `write` v and `cas` [old new]. With keys: a register for each."""
+    """One value, initially nil, with `read`, `write` v and `cas` [old new]. With keys: a register for each.
+
+    Args:
+        first: The initial value.
+
+    Example:
+        >>> model = Register(0)
+        >>> model.show(model.step(model.initial(), Operation("cas", value=(0, 5)), True))
+        '5'
+    """
 
     name = "register"
     functions = frozenset({"read", "write", "cas"})
@@ -284,7 +325,13 @@ class Register(SingleValueModel):
 class KeyValue(SingleValueModel):
     """A value for each key, with `get`, `put` v, `append` text, `delete` and `cas` [old new].
 
-    A deleted or unwritten key has the value `absent`: nil, or the empty string as in Porcupine's logs.
+    Args:
+        absent: The value of a deleted or unwritten key: nil, or the empty string as in Porcupine's logs.
+
+    Example:
+        >>> model = KeyValue("")
+        >>> print(model.show(model.step(model.initial(), Operation("append", "k", "a"), None)))
+        "a"
     """
 
     name = "keyvalue"
@@ -306,8 +353,12 @@ class KeyValue(SingleValueModel):
         return model  # type: ignore[no-any-return]
 
     def observable(self, state: Any) -> Hashable:
-        """Return one key for all texts that no appends can turn into a value that is read or compared."""
-        if self._compared is None or not isinstance(text := state[0], str):
+        """Return one key for all texts that no appends can turn into a value that is read or compared.
+
+        Each order of concurrent appends gives another text. Those that nobody ever reads need not be searched apart.
+        """
+        (text,) = state
+        if self._compared is None or not isinstance(text, str):
             return distinct(state)
         at = bisect_left(self._compared, text)
         return text if at < len(self._compared) and self._compared[at].startswith(text) else UNKNOWN

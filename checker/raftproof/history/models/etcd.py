@@ -15,50 +15,32 @@ A *record* is {"value": ..., "version": ..., "create_revision": ..., "mod_revisi
 | txn | | {"compare": [...], "success": [...], "failure": [...]} | {"succeeded": ..., "responses": [...]} |
 """
 
-import operator
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from decimal import MAX_EMAX, MAX_PREC, MIN_EMIN, Context, Decimal
 from itertools import accumulate
-from typing import Annotated, Any, Literal, NamedTuple
+from typing import Any, NamedTuple
 
-import msgspec
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
 from raftproof.history.models.base import Model, State
+from raftproof.history.models.etcd_messages import (
+    FIRST_REVISION,
+    NUMBERS,
+    RESULTS,
+    CasResult,
+    DeleteResult,
+    EtcdRecord,
+    InitialStore,
+    PutResult,
+    converted,
+    request_of,
+    require_own_fields,
+)
 from raftproof.history.refusals import Refusal
-from raftproof.history.values import Items, ResultAtRevision, from_hashable, text_of, to_hashable
+from raftproof.history.values import Items, ResultAtRevision, text_of, to_hashable
 from raftspec import keyvalue as spec
-
-NUMBERS = ("version", "create_revision", "mod_revision")
-"""The numbers in a record."""
-
-SIGNS: dict[str, Callable[[Any, Any], bool]] = {
-    "=": operator.eq,
-    "!=": operator.ne,
-    ">": operator.gt,
-    "<": operator.lt,
-}
-
-FIRST_REVISION = 1
-"""The revision of an empty store."""
-
-UNROUNDED = Context(prec=MAX_PREC, Emin=MIN_EMIN, Emax=MAX_EMAX)
-
-MAX_DIGITS = 400
-"""Larger decimals keep their exponent: 1e999999999 would fill the memory."""
-
-
-@dataclass(frozen=True)
-class EtcdRecord:
-    """A document and its numbers; numbers that the history does not record are 0."""
-
-    document: spec.Document
-    create_revision: int = 0
-    mod_revision: int = 0
-    version: int = 0
 
 
 @dataclass(frozen=True)
@@ -67,6 +49,14 @@ class EtcdStore:
 
     revision: int
     records: tuple[tuple[spec.Key, EtcdRecord], ...] = ()
+
+
+class Executed(NamedTuple):
+    """An operation of a request, the specification's answer to it, and the records before it."""
+
+    wanted: spec.Operation
+    answer: spec.Result
+    before: Mapping[spec.Key, EtcdRecord]
 
 
 class Etcd(Model):
@@ -83,12 +73,12 @@ class Etcd(Model):
     def __init__(self, numbers: Iterable[str] = (*NUMBERS, "revision"), initial: EtcdStore | None = None) -> None:
         recorded = frozenset(numbers)
         self._numbers = [name for name in NUMBERS if name in recorded]
-        self._counts = bool(recorded - {"version"})
+        self._counts_revisions = bool(recorded - {"version"})
         self._initial = initial
-        self.together = "revisions are recorded, which count the writes of all keys" if self._counts else ""
+        self.together = "revisions are recorded, which count the writes of all keys" if self._counts_revisions else ""
 
     def initial(self) -> State:
-        return self._initial or EtcdStore(FIRST_REVISION if self._counts else 0)
+        return self._initial or EtcdStore(FIRST_REVISION if self._counts_revisions else 0)
 
     def is_read(self, operation: Operation, result: Any) -> bool:
         return operation.function in ("get", "list")
@@ -117,7 +107,7 @@ class Etcd(Model):
         """Return the keys of an operation; None for all keys if revisions are recorded."""
         request = request_of(operation)
         done = (*request.success, *request.failure)
-        if self._counts or any(isinstance(operation, spec.ListPrefix) for operation in done):
+        if self._counts_revisions or any(isinstance(operation, spec.ListPrefix) for operation in done):
             return None
         return [part.key for part in (*done, *request.compare) if not isinstance(part, spec.ListPrefix)]
 
@@ -169,19 +159,14 @@ class Etcd(Model):
             if lacking:
                 raise ValueError(f"every record of initial needs {', '.join(lacking)}, because the history records it")
             records[record.key] = EtcdRecord(record.value, **numbers)
-        return EtcdStore(store.revision if self._counts else 0, tuple(sorted(records.items())))
+        return EtcdStore(store.revision if self._counts_revisions else 0, tuple(sorted(records.items())))
 
     def step(self, state: State, operation: Operation, result: Any) -> State | None:
         assert isinstance(state, EtcdStore)
-        request, records = request_of(operation), dict(state.records)
+        request = request_of(operation)
+        records = dict(state.records)
         holds = all(compare.is_true(records.get(compare.key)) for compare in request.compare)
-        after, done = state, []
-        for wanted in request.success if holds else request.failure:
-            before = dict(after.records)
-            documents, answer = spec.apply({key: record.document for key, record in before.items()}, wanted)
-            done.append((wanted, answer, before))
-            if not isinstance(wanted, spec.Get | spec.ListPrefix) and answer.succeeded:
-                after = self._written(before, wanted.key, documents, state.revision + self._counts)
+        after, executed = self._execute(state, request.success if holds else request.failure)
         if isinstance(result, ResultAtRevision):
             if result.revision != after.revision:
                 return None
@@ -190,14 +175,25 @@ class Etcd(Model):
             return after
         recorded = converted(result, RESULTS[operation.function])
         if operation.function != "txn":
-            return after if matches(*done[0], recorded) else None
+            return after if matches(executed[0], recorded) else None
         if recorded.succeeded is not holds:
             return None
-        responses = recorded.responses
-        is_possible = responses is UNSET or (
-            len(responses) == len(done) and all(matches(*one, item) for one, item in zip(done, responses, strict=True))
-        )
+        if recorded.responses is UNSET:
+            return after
+        is_possible = len(recorded.responses) == len(executed) and all(map(matches, executed, recorded.responses))
         return after if is_possible else None
+
+    def _execute(self, store: EtcdStore, branch: Sequence[spec.Operation]) -> tuple[EtcdStore, list[Executed]]:
+        """Return the store after the operations of a request, and their answers."""
+        revision = store.revision + 1 if self._counts_revisions else store.revision
+        executed = []
+        for wanted in branch:
+            before = dict(store.records)
+            documents, answer = spec.apply({key: record.document for key, record in before.items()}, wanted)
+            executed.append(Executed(wanted, answer, before))
+            if not isinstance(wanted, spec.Get | spec.ListPrefix) and answer.succeeded:
+                store = self._written(before, wanted.key, documents, revision)
+        return store, executed
 
     def _written(
         self, records: dict[spec.Key, EtcdRecord], key: spec.Key, documents: spec.Store, revision: int
@@ -215,7 +211,7 @@ class Etcd(Model):
     def assumptions(self) -> tuple[str, ...]:
         if self._initial:
             return ("the store began as described in the history",)
-        return (f"the store was empty at first{', at revision 1' if self._counts else ''}",)
+        return (f"the store was empty at first{', at revision 1' if self._counts_revisions else ''}",)
 
     def show(self, state: State) -> str:
         assert isinstance(state, EtcdStore)
@@ -223,197 +219,12 @@ class Etcd(Model):
             f"{key} = {record.document}" + "".join(f" {name} {getattr(record, name)}" for name in self._numbers)
             for key, record in state.records
         )
-        return (f"revision {state.revision}: " if self._counts else "") + (records or "empty")
+        return (f"revision {state.revision}: " if self._counts_revisions else "") + (records or "empty")
 
 
-# Requests and results
-
-
-class Document(str):
-    """The canonical JSON text of a value."""
-
-    __slots__ = ()
-
-
-Number = Annotated[int, msgspec.Meta(ge=0)]
-
-
-class Comparison(msgspec.Struct, forbid_unknown_fields=True):
-    """A comparison in a transaction: a field of a record, an operator and an operand."""
-
-    key: str
-    target: Literal["value", "version", "create_revision", "mod_revision"] = "value"
-    sign: Literal["=", "!=", ">", "<"] = "="
-    value: Any = None
-
-    def __post_init__(self) -> None:
-        if self.target == "value" and self.sign not in ("=", "!="):
-            raise ValueError("values can only be compared with = and !=")
-        self.value = converted(self.value, Document if self.target == "value" else Number)
-
-    def is_true(self, record: EtcdRecord | None) -> bool:
-        """Return whether the comparison is true. For an absent key, all numbers are 0 and no value is equal."""
-        if self.target == "value":
-            return record is not None and SIGNS[self.sign](record.document, self.value)
-        return SIGNS[self.sign](getattr(record, self.target) if record else 0, self.value)
-
-
-class InnerOperation(msgspec.Struct, forbid_unknown_fields=True):
-    """An operation in a transaction."""
-
-    f: Literal["get", "put", "delete"]
-    key: str
-    value: Any = None
-
-
-class Transaction(msgspec.Struct, forbid_unknown_fields=True):
-    """The operations if all comparisons are true, and those if not."""
-
-    compare: tuple[Comparison, ...] = ()
-    success: tuple[InnerOperation, ...] = ()
-    failure: tuple[InnerOperation, ...] = ()
-
-
-class RecordResult(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """A record in a result."""
-
-    value: Document
-    version: Number | UnsetType = UNSET
-    create_revision: Number | UnsetType = UNSET
-    mod_revision: Number | UnsetType = UNSET
-
-
-class ListedRecord(RecordResult, kw_only=True):
-    """A record with its key."""
-
-    key: str
-
-
-class InitialStore(msgspec.Struct, forbid_unknown_fields=True):
-    """The initial store of a history."""
-
-    revision: Number = FIRST_REVISION
-    records: tuple[ListedRecord, ...] = ()
-
-
-class PutResult(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
-    """The result of a put."""
-
-    previous: RecordResult | UnsetType | None = UNSET
-
-
-class DeleteResult(PutResult, kw_only=True):
-    """The result of a delete."""
-
-    deleted: Number | UnsetType = UNSET
-
-
-class CasResult(PutResult, kw_only=True):
-    """The result of a compare-and-set."""
-
-    succeeded: bool
-
-
-class InnerResult(DeleteResult, kw_only=True):
-    """The result of an operation in a transaction."""
-
-    value: Document | UnsetType = UNSET
-    version: Number | UnsetType = UNSET
-    create_revision: Number | UnsetType = UNSET
-    mod_revision: Number | UnsetType = UNSET
-
-
-class TransactionResult(msgspec.Struct, forbid_unknown_fields=True):
-    """The result of a transaction."""
-
-    succeeded: bool
-    responses: tuple[InnerResult | None, ...] | UnsetType = UNSET
-
-
-RESULTS: dict[str, Any] = {
-    "get": RecordResult | None,
-    "put": PutResult | None,
-    "delete": DeleteResult | None,
-    "cas": bool | CasResult,
-    "list": tuple[ListedRecord, ...],
-    "txn": TransactionResult,
-}
-
-
-class Request(NamedTuple):
-    """A transaction. Other requests are transactions without comparisons."""
-
-    compare: tuple[Comparison, ...]
-    success: tuple[spec.Operation, ...]
-    failure: tuple[spec.Operation, ...] = ()
-
-
-def converted(value: Any, kind: Any) -> Any:
-    """Return a value of a history as a type. Raises ValueError if it is invalid."""
-    return msgspec.convert(from_hashable(value), kind, dec_hook=lambda kind, value: kind(document_of(value)))
-
-
-def document_of(value: Any) -> spec.Document:
-    """Return the canonical text of a value. As in the other models, 1.0 is 1, and a decimal keeps all its digits."""
-    match value:
-        case list():
-            return f"[{','.join(map(document_of, value))}]"
-        case dict() if all(isinstance(key, str) for key in value):
-            return "{" + ",".join(f"{spec.document(key)}:{document_of(value[key])}" for key in sorted(value)) + "}"
-        case float() if value.is_integer():
-            return str(int(value))
-        case Decimal() if value.is_finite():
-            is_whole = value.adjusted() < MAX_DIGITS and value == value.to_integral_value()
-            return str(int(value) if is_whole else value.normalize(UNROUNDED))
-    return spec.document(value)
-
-
-def require_own_fields(branch: Sequence[spec.Operation], responses: Sequence[InnerResult | None]) -> None:
-    """Raise ValueError if a response in a transaction has a field of another function, which nothing would compare."""
-    if len(branch) != len(responses):
-        return  # a wrong result, not an invalid one
-    for wanted, response in zip(branch, responses, strict=True):
-        function = type(wanted).__name__.lower()
-        own = {"get": RecordResult, "put": PutResult, "delete": DeleteResult}[function].__struct_fields__
-        for name in InnerResult.__struct_fields__:
-            if name not in own and getattr(response, name, UNSET) is not UNSET:
-                raise ValueError(f"the response to {function} has no field `{name}`")
-
-
-def request_of(operation: Operation) -> Request:
-    """Return the request of an operation. Raises ValueError if it is invalid."""
-    if operation.function != "txn":
-        return Request((), (single_of(operation.function, operation.key, operation.value),))
-    transaction: Transaction = converted(operation.value, Transaction)
-    success, failure = (
-        tuple(single_of(inner.f, inner.key, inner.value) for inner in inners)
-        for inners in (transaction.success, transaction.failure)
-    )
-    return Request(transaction.compare, success, failure)
-
-
-def single_of(function: str, key: Hashable, value: Any) -> spec.Operation:
-    """Return an operation of the specification. Raises ValueError if it is invalid."""
-    if not isinstance(key, str):
-        raise ValueError(f"{function} needs a string as its key, not {text_of(key)}")
-    if value is not None and function in ("get", "delete", "list"):
-        raise ValueError(f"expected no value of {function}, not {text_of(value)}")
-    match function:
-        case "get":
-            return spec.Get(key)
-        case "put":
-            return spec.Put(key, converted(value, Document))
-        case "delete":
-            return spec.Delete(key)
-        case "list":
-            return spec.ListPrefix(key)
-    if not (isinstance(value, tuple) and len(value) == 2):
-        raise ValueError(f"cas needs [expected, new], not {text_of(value)}")
-    return spec.CompareAndSet(key, *converted(value, tuple[Document | None, Document]))
-
-
-def matches(wanted: spec.Operation, answer: spec.Result, before: Mapping[spec.Key, EtcdRecord], recorded: Any) -> bool:
-    """Return whether a result is possible. Omitted fields are."""
+def matches(executed: Executed, recorded: Any) -> bool:
+    """Return whether a recorded result is possible. Omitted fields are."""
+    wanted, answer, before = executed
     match wanted:
         case spec.Get(key):
             return record_matches(before.get(key), recorded)
@@ -424,18 +235,20 @@ def matches(wanted: spec.Operation, answer: spec.Result, before: Mapping[spec.Ke
             )
     if recorded is None or isinstance(recorded, bool):
         return recorded in (None, answer.succeeded)
-    return (
-        getattr(recorded, "succeeded", answer.succeeded) is answer.succeeded
-        and getattr(recorded, "deleted", UNSET) in (UNSET, answer.succeeded)
-        and (recorded.previous is UNSET or record_matches(before.get(wanted.key), recorded.previous))
-    )
+    if isinstance(recorded, CasResult) and recorded.succeeded is not answer.succeeded:
+        return False
+    if isinstance(recorded, DeleteResult) and recorded.deleted not in (UNSET, int(answer.succeeded)):
+        return False
+    return recorded.previous is UNSET or record_matches(before.get(wanted.key), recorded.previous)
 
 
 def shows_state(wanted: spec.Operation, recorded: Any) -> bool:
     """Return whether a result is more than the acknowledgement of a put or a delete."""
     if not isinstance(wanted, spec.Put | spec.Delete):
         return True
-    return any(getattr(recorded, name, UNSET) is not UNSET for name in ("previous", "deleted"))
+    if isinstance(recorded, DeleteResult) and recorded.deleted is not UNSET:
+        return True
+    return isinstance(recorded, PutResult) and recorded.previous is not UNSET
 
 
 def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:
@@ -447,6 +260,7 @@ def record_matches(record: EtcdRecord | None, recorded: Any) -> bool:
 
 
 def numbers_in(value: Any) -> Iterator[str]:
+    """Yield the names of the numbers that the records in a result have."""
     match value:
         case Items(pairs):
             names = dict(pairs)

@@ -11,7 +11,8 @@ from hypothesis import strategies as st
 from raftimpl.store.store import Store as ReplicatedStore
 from raftproof.errors import FormatError, ModelError
 from raftproof.history import UNKNOWN, ClientEvent, Model, Operation, judge_history
-from raftproof.history.models.etcd import Etcd, EtcdStore, request_of
+from raftproof.history.models.etcd import Etcd, EtcdStore
+from raftproof.history.models.etcd_messages import request_of
 from raftproof.history.values import Name, ResultAtRevision, distinct, same, text_of, to_hashable
 from raftspec import keyvalue as spec
 from tests.conftest import ROOT

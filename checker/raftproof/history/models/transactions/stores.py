@@ -6,9 +6,8 @@ from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import Anomaly, Model, SingleValueModel, State, StepCounter
+from raftproof.history.models.base import Anomaly, Model, SingleValueModel, State, StepCounter, require
 from raftproof.history.models.transactions.versions import INITIAL, Versions
-from raftproof.history.models.workloads import require
 from raftproof.history.values import distinct, name_of, same, short_text
 
 ISOLATION_LEVELS = (

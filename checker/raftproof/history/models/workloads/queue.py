@@ -1,0 +1,175 @@
+"""The model of a queue.
+
+A queue is hard for the search: each order of concurrent enqueues is another state, and a wrong one shows only when the
+elements are taken, much later. So the search is first *guided*: it looks ahead at the order in which they are taken.
+"""
+
+from collections import Counter as Multiset
+from collections import deque
+from collections.abc import Hashable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter, require
+from raftproof.history.models.workloads.common import (
+    Workload,
+    answered,
+    by_key,
+    has_final_answer,
+    in_order_of_events,
+)
+from raftproof.history.refusals import Refusal
+from raftproof.history.values import ResultAtRevision, distinct, same, short_text
+
+MAX_COMPARED = 32
+"""Elements at the end of a queue that a new one is compared with."""
+
+
+class Taken(NamedTuple):
+    """An element that a dequeue or a drain returned, and its place in that result."""
+
+    call: ClientCall
+    place: int
+    value: Hashable
+
+    def precedes(self, other: "Taken") -> bool:
+        """Return whether this element certainly left the queue before another one."""
+        if self.call is other.call:
+            return self.place < other.place
+        return self.call.end < other.call.invoked
+
+
+class Queue(Workload):
+    """First in, first out: `enqueue` v, `dequeue` (nil if it is empty), and `drain`, which returns all elements."""
+
+    name = "queue"
+    functions = frozenset({"enqueue", "dequeue", "drain"})
+
+    # Only a guide has these.
+    _taken: Mapping[Hashable, Taken] = {}  # by key and element
+    _knows_all = False  # whether every dequeue and drain has a result
+
+    def guided(self, calls: Sequence[ClientCall]) -> Model:
+        guide = Queue(self.first)
+        guide._taken = {(taken.call.operation.key, taken.value): taken for taken in taken_in(calls)}
+        guide._knows_all = all(call.completed or call.operation.function == "enqueue" for call in calls)
+        return guide
+
+    def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
+        """Return whether a new element is taken before another one that is in the queue."""
+        new = self._taken.get((enqueue.key, enqueue.value))
+        old = self._taken.get((enqueue.key, other))
+        if new is None:
+            return False
+        return self._knows_all if old is None else new.precedes(old)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        if operation.function == "enqueue":
+            is_hopeless = self._taken and any(self._overtakes(operation, other) for other in state[-MAX_COMPARED:])
+            return None if is_hopeless else (*state, operation.value)
+        if operation.function == "drain":
+            taken = state
+            rest = ()
+        else:
+            taken = state[0] if state else None
+            rest = state[1:]
+        return rest if result is UNKNOWN or same(taken, result) else None
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return operation.function == "dequeue" and result is None
+
+    def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
+        return {("dequeue", Refusal.EMPTY): None, ("drain", Refusal.EMPTY): ()}
+
+    def check(self, operation: Operation, result: Any) -> None:
+        if operation.function == "enqueue":
+            require(operation.value is not None, "an element", None)
+        elif operation.function == "dequeue":
+            require(not isinstance(result, ResultAtRevision), "no revision", result)
+        else:
+            require(isinstance(result, tuple), "a list", result)
+
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        if consistency == INVARIANTS:
+            failed = set(map(id, history.failed))
+            for calls in by_key(history):
+                if not self._never_taken(answered(calls, "enqueue"), calls):
+                    continue
+                drains = [call for call in calls if call.operation.function == "drain" and id(call) not in failed]
+                if any(drain.completed is None for drain in drains):
+                    return "elements are never taken: they are lost, or a drain of unknown outcome has them"
+                if not has_final_answer(calls, "dequeue", "drain"):
+                    return "elements are never taken, and no final dequeue or drain shows whether they are lost"
+        return super().lacks_evidence(history, consistency)
+
+    def _never_taken(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Multiset[Hashable]:
+        """Return the initial elements and those of some enqueues, without those that any operation takes."""
+        elements = Multiset(map(distinct, self.first))
+        elements.update(distinct(call.operation.value) for call in enqueues)
+        return elements - Multiset(distinct(taken.value) for taken in taken_in(calls))
+
+    def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        enqueues = [call for call in calls if call.operation.function == "enqueue"]
+        yield from self._taken_too_often(enqueues, calls)
+        if consistency == LINEARIZABLE:
+            offered = Multiset(map(distinct, self.first))
+            offered.update(distinct(call.operation.value) for call in enqueues)
+            yield from reordered([call for call in enqueues if offered[distinct(call.operation.value)] == 1], calls)
+        yield from self._lost(calls)
+
+    def _taken_too_often(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+        """No element is taken more often than it was enqueued before."""
+        waiting = deque(enqueues)
+        offered = Multiset(map(distinct, self.first))
+        times_taken = Multiset[Hashable]()
+        for taken in sorted(taken_in(calls), key=lambda taken: taken.call.end):
+            while waiting and waiting[0].invoked < taken.call.end:
+                offered[distinct(waiting.popleft().operation.value)] += 1
+            element = distinct(taken.value)
+            times_taken[element] += 1
+            if times_taken[element] > offered[element]:
+                reason = f"{short_text(taken.value)} is taken more often than it was enqueued before"
+                yield Anomaly("duplicated" if offered[element] else "unexpected", reason, (taken.call,))
+
+    def _lost(self, calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+        """Every element is taken if it was enqueued before the queue was last found empty."""
+        takes = answered(calls, "drain", "dequeue")
+        empties = [call for call in takes if call.result is None or call.operation.function == "drain"]
+        unknown = Multiset(call.operation.function for call in calls if call.completed is None)
+        # A drain of unknown outcome may have taken any number of elements, a dequeue one.
+        if not empties or unknown["drain"]:
+            return
+        empty = empties[-1]
+        before = [call for call in answered(calls, "enqueue") if call.end < empty.invoked]
+        lost = self._never_taken(before, calls)
+        if lost.total() > unknown["dequeue"]:
+            causes = [call for call in before if distinct(call.operation.value) in lost]
+            yield Anomaly("lost", "elements are never taken, although the queue became empty", (*causes, empty))
+
+
+def taken_in(calls: Sequence[ClientCall]) -> Iterator[Taken]:
+    for call in answered(calls, "dequeue", "drain"):
+        if call.operation.function == "drain":
+            for place, value in enumerate(call.result):
+                yield Taken(call, place, value)
+        elif call.result is not None:
+            yield Taken(call, 0, call.result)
+
+
+def reordered(unique_enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
+    """No element leaves the queue before one whose enqueue completed before its own began."""
+    taken_by_value = {distinct(taken.value): taken for taken in taken_in(calls)}
+    # Of the completed enqueues, only the one whose element is taken last can show a fault.
+    last_enqueue: Any = None
+    last: Taken | None = None
+    for position, enqueue in in_order_of_events(unique_enqueues):
+        taken = taken_by_value.get(distinct(enqueue.operation.value))
+        if taken is None:
+            continue
+        if position == enqueue.completed:
+            if last is None or (taken.call.invoked, taken.place) > (last.call.invoked, last.place):
+                last_enqueue = enqueue
+                last = taken
+        elif last and taken.precedes(last):
+            causes = tuple({last.call, last_enqueue, enqueue, taken.call})
+            yield Anomaly("reordered", f"{short_text(enqueue.operation.value)} overtakes an earlier element", causes)
