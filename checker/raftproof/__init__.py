@@ -26,7 +26,14 @@ from raftproof.verdict import Verdict
 from raftproof.version import __version__
 
 if TYPE_CHECKING:
-    from raftproof.conformance import judge_lockstep, judge_trace, replay_lockstep
+    from raftproof.conformance import (
+        ScriptedCluster,
+        judge_lockstep,
+        judge_script,
+        judge_trace,
+        replay_lockstep,
+        scripted,
+    )
     from raftproof.engine import (
         Counterexample,
         Faults,
@@ -84,6 +91,7 @@ __all__ = [
     "RaftproofError",
     "Result",
     "Scenario",
+    "ScriptedCluster",
     "Send",
     "Simulation",
     "Step",
@@ -105,6 +113,7 @@ __all__ = [
     "html_report",
     "judge_history",
     "judge_lockstep",
+    "judge_script",
     "judge_trace",
     "leads_to",
     "no_deadlock",
@@ -112,6 +121,7 @@ __all__ = [
     "prove_raft",
     "recoverable",
     "replay_lockstep",
+    "scripted",
     "simulate",
     "sometimes",
     "state_graph",

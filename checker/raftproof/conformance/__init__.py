@@ -4,6 +4,8 @@
 """
 
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
+from raftproof.conformance.lockstep.script import ScriptedCluster, scripted
+from raftproof.conformance.lockstep.script_judge import judge_script
 from raftproof.conformance.trace.api import judge_trace
 
-__all__ = ["judge_lockstep", "judge_trace", "replay_lockstep"]
+__all__ = ["ScriptedCluster", "judge_lockstep", "judge_script", "judge_trace", "replay_lockstep", "scripted"]

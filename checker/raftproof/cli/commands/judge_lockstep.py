@@ -18,6 +18,7 @@ from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterPr
 from raftproof.conformance.lockstep.adapter_check import check_adapter
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
 from raftproof.conformance.lockstep.schedules import read_schedule
+from raftproof.conformance.lockstep.script_judge import SCRIPTS, judge_script
 from raftproof.conformance.lockstep.seeds import SeedJudge, judge_seeds
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.errors import UsageError
@@ -41,6 +42,7 @@ STEPS = SCHEDULES.option("N", "Number of random requests; each run then ends wit
 RUNS = SCHEDULES.option("N", "Number of runs, each with empty disks. [default: one for every 400 requests]")
 SEEDS = SCHEDULES.option("N", "Use N consecutive seeds, and report the worst verdict.")
 REPLAY = SCHEDULES.option("FILE", "Only repeat the schedule in this file, written by --save.")
+SCRIPT = SCHEDULES.option("NAME", f"Run a schedule written by hand instead of random ones: {', '.join(SCRIPTS)}.")
 TIMEOUT = o.LIMITS.option("SECONDS", "Timeout for one response of the adapter. Time without a CPU does not count.")
 SAVE = o.OUTPUT.option("FILE", "Save the shortest rejected schedule; FILE.html draws it.")
 
@@ -56,6 +58,7 @@ def lockstep(
     seed: Annotated[int | None, SCHEDULES.option("N", o.SEED_HELP)] = None,
     seeds: Annotated[int, SEEDS] = 1,
     replay: Annotated[Path | None, REPLAY] = None,
+    script: Annotated[str | None, SCRIPT] = None,
     network: NetworkOption = None,
     allow: AllowOption = None,
     strict: StrictOption = False,
@@ -86,12 +89,17 @@ def lockstep(
       raftproof judge lockstep --adapter ./adapter --check-adapter
       raftproof judge lockstep --adapter ./adapter --servers 5 --steps 20000 --save found.json
       raftproof judge lockstep --adapter ./adapter --replay found.json
+      raftproof judge lockstep --adapter ./adapter --script figure-8
       raftproof judge lockstep --adapter "python -m raftproof.conformance.lockstep.reference_adapter"
     """
     command = adapter_command(adapter, rules)
     require_writable(json, save)
     allowed = allowed_conditions(allow or ())
     chosen_network = parse_network(network) if network else None
+    if script is not None:
+        if only_check_adapter or replay or save:
+            raise UsageError("--script cannot be combined with --check-adapter, --replay or --save")
+        return print_judgement(judge_script(command, script, timeout=timeout, allow=allowed, strict=strict), json)
     if only_check_adapter:
         if replay or save:
             raise UsageError("--check-adapter cannot be combined with --replay or --save")

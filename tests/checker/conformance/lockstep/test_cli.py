@@ -25,6 +25,13 @@ def test_a_correct_adapter(capsys: pytest.CaptureFixture[str]) -> None:
     assert document["details"]["recoveries"] == "2 (the reference: 2)"
 
 
+def test_a_script(capsys: pytest.CaptureFixture[str]) -> None:
+    assert lockstep("--script", "figure-8") == 0
+    assert main(["judge", "lockstep", "--script", "figure-8", "--adapter", f"{PEER} --mutant commit-old-terms"]) == 1
+    assert "Leader Completeness" in capsys.readouterr().out
+    assert lockstep("--script", "figure-8", "--check-adapter") == 2
+
+
 def test_a_wrong_adapter_is_saved_and_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "new" / "found.json"
     adapter = f"{PEER} --mutant compare-term-only"

@@ -1,0 +1,95 @@
+"""judge_script: run one of the shipped scripts on an adapter, and give the verdict."""
+
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import closing
+from typing import NamedTuple
+
+from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.lockstep import figure_8
+from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
+from raftproof.conformance.lockstep.protocol import Adapter, StoppedError
+from raftproof.conformance.lockstep.script import ScriptedCluster
+from raftproof.conformance.trace.validator import TraceValidator
+from raftproof.errors import unknown_name
+from raftproof.judgement import Judgement, Rejection
+
+
+class Script(NamedTuple):
+    """A schedule by hand, and the servers that it needs."""
+
+    servers: Sequence[str]
+    run: Callable[[ScriptedCluster], None]
+
+
+SCRIPTS: Mapping[str, Script] = {"figure-8": Script(figure_8.SERVERS, figure_8.figure_8)}
+
+
+def judge_script(
+    command: str | Sequence[str],
+    script: str,
+    *,
+    timeout: float = RESPONSE_TIMEOUT_S,
+    allow: Collection[str] = (),
+    strict: bool = False,
+) -> Judgement:
+    """Drive an adapter through a shipped script, and judge each step.
+
+    Args:
+        command: The command that starts the adapter.
+        script: The name of the script: "figure-8".
+        timeout: Seconds for one response.
+        allow: Conditions that may be false; see `judge_trace`.
+        strict: Whether to reject the first difference that is not allowed.
+
+    Returns:
+        The judgement. It is inconclusive, with the reason, if the library cannot follow the script to its end and
+        violates no property before that. `details` has the state of the servers after each stage.
+
+    Raises:
+        UsageError: The script or a name in `allow` is unknown, or the command cannot be started.
+        AdapterError: The adapter breaks the protocol.
+
+    Example:
+        >>> import sys
+        >>> reference = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
+        >>> judge_script([*reference, "--mutant", "commit-old-terms"], "figure-8").rejection.rule
+        'Leader Completeness'
+    """
+    if script not in SCRIPTS:
+        raise unknown_name("script", script, SCRIPTS)
+    with closing(AdapterProcess(command, timeout)) as adapter:
+        return judge_script_on(adapter, script, allow, strict)
+
+
+def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), strict: bool = False) -> Judgement:
+    """Like `judge_script`, for a running adapter."""
+    started = time.monotonic()
+    script = SCRIPTS[name]
+    try:
+        cluster = ScriptedCluster(adapter, script.servers, allow=allow, strict=strict)
+    except InconclusiveError as error:
+        return Judgement(f"{adapter.name}, script {name}", 0, "steps", TraceValidator.against, why=str(error))
+    why = ""
+    failure = None
+    try:
+        script.run(cluster)
+    except InconclusiveError as error:
+        why = f"cannot follow the script: {error}"
+        cluster.note("where the script ended")
+    except StoppedError as error:
+        failure = Rejection(f"step {len(cluster.steps) + 1:,}", "the library fails", "No Panic", str(error))
+    rejection = cluster.rejection or failure
+    validator = cluster.validator
+    return Judgement(
+        subject=f"{cluster.implementation}, script {name}",
+        checked=validator.checked,
+        unit="steps",
+        against=TraceValidator.against,
+        assumptions=validator.assumptions,
+        rejection=rejection,
+        why="" if rejection else why,  # after a violation, a library may well fail to follow
+        details=cluster.notes,
+        seconds=time.monotonic() - started,
+        differences=tuple(validator.differences.values()),
+    )
