@@ -1,28 +1,29 @@
-"""An adapter that lies: `python adapters/faulty.py FAULT COMMAND ...` runs another one and falsifies what it says.
+"""Inject a fault into any lockstep adapter: `python adapters/faulty.py FAULT COMMAND ...`.
 
-The implementation behind it has no fault. But it is shown as one that has: that is what a judge has to find, in any
-peer, wherever it is programmed.
+This program runs the adapter and falsifies its responses, so that a correct library appears to have a bug. A judge that
+accepts a library means little unless it also notices these faults. `python -m adapters NAME --fault FAULT` uses it.
 """
 
 import argparse
 import json
 import subprocess
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 Json = dict[str, Any]
 
 
 def drop_vote(step: Json) -> None:
-    """A vote that is given is not noted."""
+    """A server grants a vote, but does not record it."""
     if any(message.get("granted") for message in sent(step, "RequestVoteResponse")):
         step["state"]["vote"] = None
 
 
 def double_vote(step: Json) -> None:
-    """Who has voted for another in this term is given a vote, too."""
-    message, state = step.get("message"), step["state"]
+    """A server grants a second vote in a term."""
+    message = step.get("message")
+    state = step["state"]
     if message and message["type"] == "RequestVote" and message["term"] == state["term"]:
         if any(not answer["granted"] for answer in sent(step, "RequestVoteResponse")):
             answer_to(step, "RequestVoteResponse")["granted"] = True
@@ -37,13 +38,13 @@ def raise_commit(step: Json) -> None:
 
 
 def lower_commit(step: Json) -> None:
-    """The commit index goes back by one when heartbeats are sent."""
+    """The commit index decreases by one at each heartbeat."""
     if step["event"] == "heartbeat" and step["state"]["commit"]:
         step["state"]["commit"] -= 1
 
 
 def raise_match(step: Json) -> None:
-    """A leader takes the logs of others to match one entry further than they are known to."""
+    """The match indexes of a leader are one too high."""
     match = step["state"].get("match", {})
     step["state"]["match"] = {server: index + 1 for server, index in match.items()} or None
 
@@ -55,14 +56,14 @@ def wrong_term(step: Json) -> None:
 
 
 def flip_reject(step: Json) -> None:
-    """AppendEntries that are refused are acknowledged."""
+    """A follower acknowledges an AppendEntries that it has refused."""
     for message in sent(step, "AppendEntriesResponse"):
         if not message["success"] and step["message"]["type"] == "AppendEntries":
             message.update(success=True, index=step["message"]["prev_index"])
 
 
 def change_entry(step: Json) -> None:
-    """The entries that are sent are not those of the log."""
+    """The sent entries differ from those in the log."""
     for message in sent(step, "AppendEntries"):
         for entry in message["entries"]:
             entry["data"] = f"{entry.get('data')}, changed"
@@ -94,19 +95,33 @@ def sent(step: Json, kind: str) -> list[Json]:
 
 
 def answer_to(step: Json, kind: str) -> Json:
-    """Return the message of a type that a step sends to whom it has heard."""
+    """Return the response of a step to its received message."""
     return next(message for message in sent(step, kind) if message["to"] == step["message"]["from"])
 
 
-LIES: tuple[Callable[[Json], None], ...] = (
-    drop_vote, double_vote, raise_commit, lower_commit, raise_match, wrong_term, flip_reject, change_entry,
-    forget_vote, forget_term, lose_entry_on_restart,
-)  # fmt: skip
-FAULTS = {lie.__name__.replace("_", "-"): lie for lie in LIES}
+FAULT_FUNCTIONS: tuple[Callable[[Json], None], ...] = (
+    drop_vote,
+    double_vote,
+    raise_commit,
+    lower_commit,
+    raise_match,
+    wrong_term,
+    flip_reject,
+    change_entry,
+    forget_vote,
+    forget_term,
+    lose_entry_on_restart,
+)
+FAULTS = {fault.__name__.replace("_", "-"): fault for fault in FAULT_FUNCTIONS}
+
+
+def with_fault(fault: str, command: Sequence[str]) -> list[str]:
+    """Return the command that runs an adapter with a fault."""
+    return [sys.executable, __file__, fault, *command]
 
 
 def falsified(answers: Iterator[str], fault: str) -> Iterator[str]:
-    """Yield answers with a fault in them. A message that was falsified when it was sent is received like that."""
+    """Yield the responses with a fault. A falsified message also arrives falsified."""
     as_sent: dict[int | str, Json] = {}
     for line in answers:
         answer = json.loads(line)
@@ -120,7 +135,7 @@ def falsified(answers: Iterator[str], fault: str) -> Iterator[str]:
 
 def main() -> int:
     """Answer the requests on stdin."""
-    parser = argparse.ArgumentParser(description="An adapter that lies.")
+    parser = argparse.ArgumentParser(description="Run a lockstep adapter, and falsify its responses.")
     parser.add_argument("fault", choices=FAULTS)
     parser.add_argument("command", nargs=argparse.REMAINDER, help="the adapter that is falsified")
     chosen = parser.parse_args()

@@ -24,8 +24,9 @@ from pathlib import Path
 from statistics import median
 from typing import NamedTuple
 
-from tests.support.toolchains import go_program
 from tests.system.differential.systems import SYSTEMS, Member, cluster, post
+
+from adapters.toolchains import go_program
 
 SOAK_ROUND_S = 5
 """Time in which --soak makes as many puts as there are keys."""

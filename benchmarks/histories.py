@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
 
-from tests.support.toolchains import go_program
+from adapters.toolchains import go_program
 
 MODULE = Path(__file__).parent / "porcupine"
 

@@ -38,7 +38,7 @@ func (c *cluster) begin(r request) object {
 		c.servers[name] = newServer(name, r.Servers)
 		steps = append(steps, c.finish(c.servers[name], object{"event": "start"}))
 	}
-	header := object{"format": "raftproof/trace/1", "servers": r.Servers, "network": "any"}
+	header := object{"format": "raftproof/trace/1", "servers": r.Servers, "network": "duplicating"}
 	return object{"peer": "dragonboat v3.3.8", "header": header, "steps": steps}
 }
 

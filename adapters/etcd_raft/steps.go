@@ -72,7 +72,7 @@ var messageTypes = map[pb.MessageType]string{
 }
 
 func newHeader(servers []string) *header {
-	return &header{"raftproof/trace/1", servers, "any"}
+	return &header{"raftproof/trace/1", servers, "duplicating"}
 }
 
 // shownMessage returns a message as a trace tells it.

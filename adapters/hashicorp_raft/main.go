@@ -30,7 +30,7 @@ func main() {
 	c.run(*duration)
 	out := bufio.NewWriter(os.Stdout)
 	c.recorder.lock.Lock() // For ever: what happens from now on is not recorded.
-	must(write(out, header{"raftproof/trace/1", c.names, "at-most-once", source()}, c.recorder.steps))
+	must(write(out, header{"raftproof/trace/1", c.names, "unordered", source()}, c.recorder.steps))
 	must(out.Flush())
 }
 

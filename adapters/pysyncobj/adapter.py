@@ -1,25 +1,21 @@
-"""PySyncObj as an adapter for lockstep: `python adapters/pysyncobj/adapter.py --library FOLDER`.
+"""A lockstep adapter for PySyncObj: see README.md.
 
-FOLDER is where some version of PySyncObj is installed (`pip install --target FOLDER --no-deps PySyncObj==0.3.17`).
-Its servers run here without sockets, threads and real time: each has a clock of its own, which goes on only if a
-timeout or a heartbeat is asked for, and a transport that hands its messages to the adapter.
+The servers run without sockets, threads and real time. Each has its own clock, which only `timeout` and `heartbeat`
+advance, and a transport that hands its messages to the adapter.
 
-How its words are put into those of docs/reference/traces.md:
+How the library maps to a trace (docs/reference/traces.md):
 
-- Its log begins with an entry at index 1 of term 0 that all servers have from the start: that is the place before the
-  first entry. So all indexes are shown less one.
-- `next_node_idx`, its answer to `append_entries`, carries no term. It is shown with the term that its sender is in when
-  it sends. The receiver cannot see that term, and acts on answers of any term. With `--discard-late-answers`, one from
-  an older term than the receiver's is not handed over, as if the library looked at it.
-- It counts votes, but does not remember whose: no `votes` are shown.
-- `apply_command` (a client's command, forwarded to the leader) and its answer are `Other`.
-- The library does things in turns of its loop. After a message, as many turns follow as change something at the same
-  time of its clock; each is a step of its own ("other").
-- The term and the vote are in memory only, and so is the log, unless there is a journal. So without `--journal` a
-  server cannot come back, and crashes are not supported. With it, a crash keeps all that was written to files: that of
-  a process, not of a machine, for the library never flushes files to the disk. Messages to a server that crashes
-  are lost, as with TCP; those that it has sent still arrive.
-- Compaction of logs, and so snapshots, are off.
+- Every log begins with the same entry of term 0 at index 1. A trace has no such entry, so all indexes are one less.
+- `next_node_idx`, the response to `append_entries`, has no term. The trace shows the term of its sender. The receiver
+  cannot see this term, and acts on responses of any term. `--discard-late-answers` drops those of older terms, as if
+  the library checked the term.
+- The library counts votes, but does not remember the voters, so the state has no `votes`.
+- `apply_command` (a forwarded proposal) and its response have the type `Other`.
+- The library works in ticks of its loop. After each input, the adapter ticks until nothing changes, without advancing
+  the clock. Each further tick is a step with the event "other".
+- Without `--journal`, nothing is on disk, and crashes are not supported. With it, a crash keeps all data that was
+  written to files: the library never fsyncs. Messages to a crashed server are lost, as with TCP; its own still arrive.
+- Log compaction and snapshots are off.
 """
 
 import argparse
@@ -29,18 +25,24 @@ import random
 import sys
 from collections.abc import Mapping, Sequence
 from functools import cache
+from operator import attrgetter
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
 
+from pysyncobj import SyncObj, SyncObjConf, replicated, syncobj
+from pysyncobj.node import Node
+from pysyncobj.transport import Transport
+from pysyncobj.version import VERSION
+
 NEVER = 10**9
 """Seconds, or entries, that are never reached."""
 
-MOMENT = 0.001
-"""Seconds: what is added to a time so that it is over."""
+EPSILON_S = 0.001
+"""Added to a deadline, so that it has passed."""
 
-MOST_TURNS = 10
-"""With a clock that stands still, the library comes to rest after two turns."""
+MAX_TICKS = 10
+"""While its clock stands still, the library is idle after two ticks."""
 
 FIRST = 1
 """The library's index of the place before the first entry."""
@@ -49,7 +51,7 @@ ROLES = {0: "follower", 1: "candidate", 2: "leader"}
 
 
 class Clock:
-    """The time, in seconds, of the server that runs just now. The library asks for it as for the machine's."""
+    """Replaces the library's clock. `now` is the time of the running server, in seconds."""
 
     now = 0.0
 
@@ -57,127 +59,118 @@ class Clock:
         return self.now
 
 
+CLOCK = Clock()
+
+
 class Sent(NamedTuple):
-    """A message: as a trace has it, and as the library made it. `life` is how often its receiver had been started."""
+    """A sent message."""
 
     shown: dict[str, Any]
+    """The message in the trace."""
     message: dict[str, Any]
-    life: int
+    """The message of the library."""
+    receiver_starts: int
+    """How often the receiver had started. A restart closes the connection, and the message is lost."""
 
 
-class Library:
-    """The library, with its clock and dice replaced, and the classes that are made of its classes."""
+class Outbox(Transport):
+    """A transport that keeps the sent messages, each with the number of its receiver."""
 
-    def __init__(self, folder: str) -> None:
-        sys.path.insert(0, folder)
-        from pysyncobj import SyncObj, SyncObjConf, replicated, syncobj
-        from pysyncobj.node import Node
-        from pysyncobj.transport import Transport
-        from pysyncobj.version import VERSION
+    def __init__(self) -> None:
+        super().__init__(None, None, None)
+        self.sent: list[tuple[int, dict[str, Any]]] = []
 
-        class Outbox(Transport):  # type: ignore[misc, no-any-unimported]
-            def __init__(self) -> None:
-                super().__init__(None, None, None)
-                self.sent: list[tuple[int, dict[str, Any]]] = []
+    def send(self, node: Node, message: dict[str, Any]) -> bool:
+        self.sent.append((node.id, message))
+        return True
 
-            def send(self, node: Any, message: dict[str, Any]) -> bool:
-                self.sent.append((node.id, message))
-                return True
 
-        class Store(SyncObj):  # type: ignore[misc, no-any-unimported]
-            @replicated  # type: ignore[untyped-decorator]
-            def write(self, value: str) -> None:
-                """Do nothing: what is judged is the log."""
+class Store(SyncObj):
+    """A state machine without state: only the log is judged."""
 
-        self.clock, self.version = Clock(), VERSION
-        self.node, self.outbox, self.store, self.configuration = Node, Outbox, Store, SyncObjConf
-        self._syncobj = syncobj
-        syncobj.monotonicTime = self.clock
-
-    def seed(self, seed: int) -> None:
-        """Begin with new dice. Only lengths of election timeouts depend on them."""
-        self._syncobj.random = random.Random(seed)
+    @replicated
+    def write(self, value: str) -> None:
+        pass
 
 
 class Server:
-    """One server. Servers are numbered for the library: texts hash differently in each process, and it loops over sets
-    of servers."""
+    """A server of the library.
 
-    def __init__(self, library: Library, number: int, names: Sequence[str], journal: Path | None) -> None:
-        self._library, self._number, self._names, self._journal = library, number, names, journal
+    Its id is a number, not its name: the library iterates over sets of servers, and the order of a set of strings
+    differs between processes.
+    """
+
+    def __init__(self, number: int, names: Sequence[str], journal: Path | None) -> None:
+        self._number = number
+        self._names = names
+        self._journal = journal
         self.name = names[number]
-        self.lives = 0
+        self.starts = 0
         self.is_up = False
         self.shown: dict[str, Any] = {}
         self.log: list[dict[str, Any]] = []
         self._clock = 0.0
 
     def start(self) -> None:
-        """Start it, with what its journal has."""
-        library = self._library
-        self._library.clock.now = self._clock
-        self._nodes = {number: library.node(number) for number in range(len(self._names))}
-        self._transport = library.outbox()
-        configuration = library.configuration(
+        """Start from the journal, if there is one."""
+        CLOCK.now = self._clock
+        self._nodes = {number: Node(number) for number in range(len(self._names))}
+        self._transport = Outbox()
+        configuration = SyncObjConf(
             autoTick=False,
             logCompactionMinEntries=NEVER,
             logCompactionMinTime=NEVER,
             journalFile=str(self._journal) if self._journal else None,
         )
         others = [node for number, node in self._nodes.items() if number != self._number]
-        self._server = library.store(self._nodes[self._number], others, configuration, transport=self._transport)
-        self.lives += 1
+        self._server = Store(self._nodes[self._number], others, configuration, transport=self._transport)
+        self.starts += 1
         self.is_up = True
 
     def crash(self) -> None:
-        """End it. Its files are closed, as when a process ends."""
+        """Close the files, as the end of a process does."""
         self._private("raftLog")._destroy()
         self.is_up = False
 
     def connect(self, other: "Server") -> None:
-        """Tell it that there is a connection to another server."""
         self._transport._onNodeConnected(self._nodes[other._number])
 
     def disconnect(self, other: "Server") -> None:
-        """Tell it that the connection is lost."""
         self._transport._onNodeDisconnected(self._nodes[other._number])
 
     def receive(self, sender: int, message: dict[str, Any]) -> None:
-        """Hand it a message."""
-        self._library.clock.now = self._clock
+        CLOCK.now = self._clock
         self._transport._onMessageReceived(self._nodes[sender], message)
 
     def propose(self, value: str) -> None:
-        """Hand it a client's command. It is looked at in the next turn."""
+        """Queue a command for the next tick."""
         self._server.write(value)
 
     def let_election_timeout_pass(self) -> None:
-        """Let its election timeout run out; a leader's is the one after which it needs to have heard from a quorum."""
+        """Advance the clock past the election deadline, and for a leader past its quorum check."""
         if self.role == "leader":
-            self._clock += self._server.conf.leaderFallbackTimeout + MOMENT
-        self._clock = max(self._clock, self._private("raftElectionDeadline")) + MOMENT
+            self._clock += self._server.conf.leaderFallbackTimeout + EPSILON_S
+        self._clock = max(self._clock, self._private("raftElectionDeadline")) + EPSILON_S
 
     def let_heartbeat_interval_pass(self) -> None:
-        """Let the time between two heartbeats pass."""
-        self._clock += self._server.conf.appendEntriesPeriod + MOMENT
+        self._clock += self._server.conf.appendEntriesPeriod + EPSILON_S
 
-    def turn(self) -> None:
-        """Let the library's loop go around once."""
-        self._library.clock.now = self._clock
+    def tick(self) -> None:
+        CLOCK.now = self._clock
         self._server.doTick()
 
     def take_sent(self) -> list[tuple[int, dict[str, Any]]]:
-        """Return what it has sent since the last time: to whom, and what."""
-        sent, self._transport.sent = self._transport.sent, []
+        """Return the messages since the last call, each with the number of its receiver."""
+        sent = self._transport.sent
+        self._transport.sent = []
         return sent
 
     @property
     def role(self) -> str:
-        """Its role."""
         return ROLES[self._private("raftState")]
 
     def state(self) -> dict[str, Any]:
-        """Return what it knows, as a trace has it."""
+        """Return the state for the trace."""
         vote = self._private("votedForNodeId")
         state = {
             "term": self._private("raftCurrentTerm"),
@@ -187,35 +180,31 @@ class Server:
             "last": self._private("raftLog")[-1][1] - FIRST,
         }
         if self.role == "leader":
-            # 0 is what the library begins with, before it knows even of the entry that all have
+            # The library's match indexes begin at 0, below FIRST.
             match = self._private("raftMatchIndex")
-            state["match"] = {self._names[node.id]: max(0, match[node] - FIRST) for node in sorted(match, key=id_of)}
+            state["match"] = {
+                self._names[node.id]: max(0, match[node] - FIRST) for node in sorted(match, key=attrgetter("id"))
+            }
         return state
 
     def entries(self) -> list[dict[str, Any]]:
-        """Return its log, as a trace has it."""
-        return [traced(entry) for entry in self._private("raftLog")[FIRST:]]
+        """Return the log for the trace."""
+        return [traced_entry(entry) for entry in self._private("raftLog")[FIRST:]]
 
     def _private(self, name: str) -> Any:
-        """Return a variable that the library keeps to itself: nothing public shows log and vote."""
+        """Return a private variable: the public API shows neither the log nor the vote."""
         return getattr(self._server, f"_SyncObj__{name}")
 
 
-def id_of(node: Any) -> int:
-    """Return a server's number."""
-    number: int = node.id
-    return number
-
-
 @cache
-def traced(entry: tuple[bytes, int, int]) -> dict[str, Any]:
+def traced_entry(entry: tuple[bytes, int, int]) -> dict[str, Any]:
     """Return a log entry of the library as a trace has it."""
     command, _, term = entry
     content = bytes(command[1:])  # the first byte is the kind
     return {"term": term, "data": repr(pickle.loads(content)) if content else "no-op"}
 
 
-def in_our_words(message: dict[str, Any], term: int) -> dict[str, Any]:
+def traced_message(message: dict[str, Any], term: int) -> dict[str, Any]:
     """Return a message of the library as a trace has it. `term` is the sender's, for those that carry none."""
     kind = message["type"]
     if kind == "request_vote":
@@ -234,7 +223,7 @@ def in_our_words(message: dict[str, Any], term: int) -> dict[str, Any]:
             "term": message["term"],
             "prev_index": message["prevLogIdx"] - FIRST,
             "prev_term": message["prevLogTerm"],
-            "entries": [traced(entry) for entry in message["entries"]],
+            "entries": [traced_entry(entry) for entry in message["entries"]],
             "commit": message["commit_index"] - FIRST,
         }
     if kind == "next_node_idx" and message["success"]:
@@ -246,25 +235,26 @@ def in_our_words(message: dict[str, Any], term: int) -> dict[str, Any]:
     return {"type": "Other", "term": message.get("term", term), "what": kind}
 
 
-class PySyncObjPeer:
-    """A cluster that does what it is told."""
+class Cluster:
+    """Executes the requests of the lockstep protocol."""
 
-    def __init__(self, library: Library, has_journal: bool = False, discards_late_answers: bool = False) -> None:
-        self._library, self._has_journal, self._discards = library, has_journal, discards_late_answers
+    def __init__(self, has_journal: bool, discards_late_answers: bool) -> None:
+        self._has_journal = has_journal
+        self._discards = discards_late_answers
         self._files: TemporaryDirectory[str] | None = None
         self._names: tuple[str, ...] = ()
         self._servers: dict[str, Server] = {}
         self._sent: list[Sent] = []
 
     def ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        """Do what is asked, and return what the servers have done."""
+        """Execute a request; return the response."""
         if request["do"] in ("crash", "restart") and not self._has_journal:
             return {"unsupported": "without a journal a server has nothing on its disk"}
         try:
             if request["do"] == "begin":
                 return self._begin(request["servers"], request["seed"])
             return {"steps": self._do(request)}
-        except Exception as error:  # whatever it is, the implementation has failed
+        except Exception as error:  # any exception is a failure of the library
             return {"error": f"{type(error).__name__}: {error}"}
 
     def close(self) -> None:
@@ -278,15 +268,16 @@ class PySyncObjPeer:
 
     def _begin(self, names: Sequence[str], seed: int) -> dict[str, Any]:
         self.close()
-        self._library.seed(seed)
-        self._names, self._sent = tuple(names), []
+        syncobj.random = random.Random(seed)  # for the election timeouts
+        self._names = tuple(names)
+        self._sent = []
         if self._has_journal:
             self._files = TemporaryDirectory(prefix="pysyncobj-")
         for number, name in enumerate(names):
             journal = Path(self._files.name) / str(number) if self._files else None
-            self._servers[name] = Server(self._library, number, self._names, journal)
+            self._servers[name] = Server(number, self._names, journal)
         steps = [step for server in self._servers.values() for step in self._start(server)]
-        name = f"PySyncObj {self._library.version}, {'with a' if self._has_journal else 'without'} journal"
+        name = f"PySyncObj {VERSION}, {'with a' if self._has_journal else 'without'} journal"
         name += ", late answers discarded" if self._discards else ""
         header = {"format": "raftproof/trace/1", "servers": list(names), "network": "fifo", "source": name}
         return {"peer": name, "header": header, "steps": steps}
@@ -308,7 +299,7 @@ class PySyncObjPeer:
                 return self._crash(server)
             case "restart":
                 return self._start(server)
-        return self._turns(server, request["do"])
+        return self._ticks(server, request["do"])
 
     def _start(self, server: Server) -> list[dict[str, Any]]:
         server.start()
@@ -316,7 +307,7 @@ class PySyncObjPeer:
             if other is not server and other.is_up:
                 other.connect(server)
                 server.connect(other)
-        return [self._step(server, "start"), *self._turns(server, "other")]
+        return [self._step(server, "start"), *self._ticks(server, "other")]
 
     def _crash(self, server: Server) -> list[dict[str, Any]]:
         server.crash()
@@ -327,30 +318,31 @@ class PySyncObjPeer:
 
     def _deliver(self, sent: Sent) -> list[dict[str, Any]]:
         to = self._servers[sent.shown["to"]]
-        if not to.is_up or to.lives != sent.life:
+        if not to.is_up or to.starts != sent.receiver_starts:
             return []
         if self._discards and sent.message["type"] == "next_node_idx" and sent.shown["term"] < to.shown["term"]:
             return []
         to.receive(self._names.index(sent.shown["from"]), sent.message)
-        return [{**self._step(to, "receive"), "message": sent.shown}, *self._turns(to, "other")]
+        return [{**self._step(to, "receive"), "message": sent.shown}, *self._ticks(to, "other")]
 
-    def _turns(self, server: Server, event: str) -> list[dict[str, Any]]:
-        """Let a server's loop go around until nothing changes. The first turn that changes something is `event`."""
+    def _ticks(self, server: Server, event: str) -> list[dict[str, Any]]:
+        """Tick a server until nothing changes. The first step has the event `event`."""
         steps: list[dict[str, Any]] = []
-        for _ in range(MOST_TURNS):
+        for _ in range(MAX_TICKS):
             before = server.shown
-            server.turn()
+            server.tick()
             step = self._step(server, "other" if steps else event)
             if step["state"] == before and not step["sends"] and "log" not in step:
                 return steps
             steps.append(step)
-        raise RuntimeError(f"server {server.name} does not come to rest within {MOST_TURNS} turns of its loop")
+        raise RuntimeError(f"server {server.name} is not idle after {MAX_TICKS} ticks")
 
     def _step(self, server: Server, event: str) -> dict[str, Any]:
-        """Return what a server has done since its last step."""
+        """Return the changes and messages of a server since its last step."""
         server.shown = server.state()
         step = {"server": server.name, "event": event, "state": server.shown}
-        log, before = server.entries(), server.log
+        log = server.entries()
+        before = server.log
         if log != before:
             pairs = enumerate(zip(log, before, strict=False))
             keep = next((place for place, (new, old) in pairs if new != old), min(len(log), len(before)))
@@ -360,25 +352,23 @@ class PySyncObjPeer:
         return step
 
     def _send(self, server: Server, to: str, message: dict[str, Any]) -> dict[str, Any]:
-        """Take note of a message; return it as a trace has it."""
-        shown = {"id": len(self._sent), "from": server.name, "to": to, **in_our_words(message, server.shown["term"])}
-        self._sent.append(Sent(shown, message, self._servers[to].lives))
+        """Keep a message for a later `deliver`; return it for the trace."""
+        shown = {"id": len(self._sent), "from": server.name, "to": to, **traced_message(message, server.shown["term"])}
+        self._sent.append(Sent(shown, message, self._servers[to].starts))
         return shown
 
 
 def main() -> None:
     """Answer the requests on stdin."""
     parser = argparse.ArgumentParser(description="PySyncObj as an adapter for lockstep.")
-    parser.add_argument(
-        "--library", dest="folder", required=True, metavar="FOLDER", help="where PySyncObj is installed"
-    )
     parser.add_argument("--journal", action="store_true", help="keep the log in files, so that servers can crash")
-    parser.add_argument("--discard-late-answers", action="store_true", help="those of older terms do not arrive")
+    parser.add_argument("--discard-late-answers", action="store_true", help="drop acknowledgements of older terms")
     chosen = parser.parse_args()
-    peer = PySyncObjPeer(Library(chosen.folder), chosen.journal, chosen.discard_late_answers)
+    syncobj.monotonicTime = CLOCK
+    cluster = Cluster(chosen.journal, chosen.discard_late_answers)
     for line in sys.stdin:
-        print(json.dumps(peer.ask(json.loads(line))), flush=True)
-    peer.close()
+        print(json.dumps(cluster.ask(json.loads(line))), flush=True)
+    cluster.close()
 
 
 if __name__ == "__main__":

@@ -1,12 +1,10 @@
-"""A lockstep adapter for raftos: see docs/findings/raftos.md."""
+"""A lockstep adapter for raftos: see README.md."""
 
 import asyncio
 import json
 import sys
 from collections.abc import Callable
 from importlib.metadata import version
-from itertools import takewhile
-from operator import eq
 from tempfile import TemporaryDirectory
 from typing import Any
 
@@ -75,18 +73,27 @@ def role_of(server: raftos.State) -> str:
 
 
 def traced_state(server: raftos.State) -> Json:
-    vote, log = server.storage.voted_for, server.log
+    vote = server.storage.voted_for
+    log = server.log
     state = {"term": server.storage.term, "vote": vote and vote.split(":")[0], "role": role_of(server)}
     if state["role"] == "leader":
         state["match"] = {address.split(":")[0]: index for address, index in sorted(log.match_index.items())}
     return state | {"commit": log.commit_index, "last": log.last_log_index}
 
 
+def common_prefix_length(log: list[Json], other: list[Json]) -> int:
+    length = 0
+    while length < min(len(log), len(other)) and log[length] == other[length]:
+        length += 1
+    return length
+
+
 class Cluster:
     """Servers whose host names are their names in the trace."""
 
     def __init__(self, names: list[str]) -> None:
-        self._folder, self._loop = TemporaryDirectory(), ManualLoop()
+        self._folder = TemporaryDirectory()
+        self._loop = ManualLoop()
         self._nodes: dict[str, raftos.server.Node] = {}
         self._logs: dict[str, list[Json]] = {name: [] for name in names}
         self._sent: list[tuple[Json, bytes]] = []
@@ -141,8 +148,9 @@ class Cluster:
         step = {"server": name, "event": event, "state": traced_state(node.state), "sends": []}
         log = [traced_entry(entry) for entry in node.state.log.cache]
         if log != self._logs[name]:
-            keep = len(list(takewhile(bool, map(eq, log, self._logs[name]))))
-            step["log"], self._logs[name] = {"keep": keep, "entries": log[keep:]}, log
+            keep = common_prefix_length(log, self._logs[name])
+            step["log"] = {"keep": keep, "entries": log[keep:]}
+            self._logs[name] = log
         # The library iterates over a set of addresses, whose order differs between processes.
         for to, datagram in sorted(node.transport.outbox, key=lambda sent: sent[0]):
             data = json.loads(datagram)
@@ -171,7 +179,7 @@ def main() -> None:
             cluster = Cluster(request["servers"])
             response = {
                 "peer": f"raftos {version('raftos')}",
-                "header": {"format": "raftproof/trace/1", "servers": request["servers"], "network": "any"},
+                "header": {"format": "raftproof/trace/1", "servers": request["servers"], "network": "duplicating"},
                 "steps": [cluster.start(name) for name in request["servers"]],
             }
         else:

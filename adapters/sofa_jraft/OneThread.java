@@ -14,7 +14,7 @@ import sun.misc.Unsafe;
 /** Replaces the library's thread pools, timers and RPC client, so that all its code runs in the adapter's thread. */
 final class OneThread extends ThreadPoolExecutor {
     /** The server whose node is being initialized, and asks for timers and a client. */
-    static Peer starting;
+    static Adapter starting;
 
     private static final Queue<Runnable> TASKS = new ArrayDeque<>();
 

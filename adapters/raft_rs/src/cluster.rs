@@ -14,12 +14,18 @@ pub struct Options {
     pub check_quorum: bool,
     /// Cut logs down to a snapshot, so that servers that are far behind get one.
     pub compact: bool,
+    /// Send at most one entry in a message.
+    pub small_messages: bool,
 }
 
 impl Options {
     fn name(self) -> String {
-        let chosen =
-            [(self.pre_vote, ", pre-vote"), (self.check_quorum, ", check-quorum"), (self.compact, ", compacting")];
+        let chosen = [
+            (self.pre_vote, ", pre-vote"),
+            (self.check_quorum, ", check-quorum"),
+            (self.compact, ", compacting"),
+            (self.small_messages, ", small messages"),
+        ];
         let chosen = chosen.iter().filter(|(is_on, _)| *is_on);
         chosen.fold(VERSION.to_string(), |name, (_, option)| name + option)
     }
@@ -73,7 +79,7 @@ impl Cluster {
             self.servers[number].start();
             steps.extend(self.step(number, "start", None));
         }
-        let header = json!({"format": "raftproof/trace/1", "servers": self.names, "network": "any",
+        let header = json!({"format": "raftproof/trace/1", "servers": self.names, "network": "duplicating",
             "source": self.options.name()});
         json!({"peer": self.options.name(), "header": header, "steps": steps})
     }

@@ -1,7 +1,7 @@
 //! tikv/raft-rs as an adapter for lockstep: `raft-rs-adapter [OPTION ...]`.
 //!
-//! docs/guides/lockstep.md tells the protocol, `words.rs` how the library's words are put into ours. The library's servers run
-//! without real time: time goes on for a server only if a timeout or a heartbeat is asked for.
+//! docs/guides/lockstep.md describes the protocol. `words.rs` translates the library's messages and entries. There is no
+//! real time: only the requests `timeout` and `heartbeat` tick a server.
 
 mod cluster;
 mod server;
@@ -22,7 +22,7 @@ fn main() -> io::Result<()> {
     Ok(())
 }
 
-const NAMES: &str = "--pre-vote, --check-quorum, --compact";
+const NAMES: &str = "--pre-vote, --check-quorum, --compact, --small-messages";
 
 fn options() -> Options {
     let mut options = Options::default();
@@ -31,6 +31,7 @@ fn options() -> Options {
             "--pre-vote" => options.pre_vote = true,
             "--check-quorum" => options.check_quorum = true,
             "--compact" => options.compact = true,
+            "--small-messages" => options.small_messages = true,
             _ => {
                 eprintln!("{argument} is not one of {NAMES}");
                 std::process::exit(2);

@@ -49,7 +49,7 @@ impl Server {
             applied: self.disk.first_index().expect("a disk in memory can be read") - 1,
             heartbeat_tick: HEARTBEAT_TICK,
             election_tick: ELECTION_TICK,
-            max_size_per_msg: BYTES_OF_A_MESSAGE,
+            max_size_per_msg: if self.options.small_messages { 0 } else { BYTES_OF_A_MESSAGE },
             pre_vote: self.options.pre_vote,
             check_quorum: self.options.check_quorum,
             ..Default::default()

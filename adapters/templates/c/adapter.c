@@ -150,7 +150,7 @@ static void begin(const char *request) {
     server_count = 1;
     for (int i = 0; i < length; i++) server_count += names[i] == ',';
     printf("{\"peer\":\"tiny Raft in C\",\"can\":[\"crash_after\"],\"header\":");
-    printf("{\"format\":\"raftproof/trace/1\",\"servers\":%.*s],\"network\":\"any\"},\"steps\":[", length, names);
+    printf("{\"format\":\"raftproof/trace/1\",\"servers\":%.*s],\"network\":\"duplicating\"},\"steps\":[", length, names);
     for (int id = 1; id <= server_count; id++) {
         start(id);
         print_step(id, "start", 0);

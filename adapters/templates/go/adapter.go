@@ -72,7 +72,7 @@ func (c *cluster) begin(r request) object {
 		c.start(c.servers[i])
 		steps = append(steps, c.step(c.servers[i], "start", 0))
 	}
-	header := object{"format": "raftproof/trace/1", "servers": r.Servers, "network": "any"}
+	header := object{"format": "raftproof/trace/1", "servers": r.Servers, "network": "duplicating"}
 	return object{"peer": "tiny Raft in Go", "header": header, "can": []string{"crash_after"}, "steps": steps}
 }
 

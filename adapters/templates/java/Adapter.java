@@ -66,7 +66,7 @@ public final class Adapter {
             servers.add(server);
             steps.add(step(server, "start", 0));
         }
-        var header = Map.of("format", "raftproof/trace/1", "servers", request.servers, "network", "any");
+        var header = Map.of("format", "raftproof/trace/1", "servers", request.servers, "network", "duplicating");
         return Map.of("peer", "tiny Raft in Java", "header", header, "can", List.of("crash_after"), "steps", steps);
     }
 

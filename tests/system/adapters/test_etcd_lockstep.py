@@ -15,7 +15,9 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.conformance import judge_lockstep
 from raftproof.refinement.steps import TraceHeader, TraceStep
-from tests.system.adapters.faults import ETCD_FAULTS
+from tests.system.adapters.support import (
+    ETCD_FAULTS,
+)
 
 OPTIONS = {"plain": (), "PreVote": ("-pre-vote",), "CheckQuorum": ("-check-quorum",), "small": ("-message-size", "0")}
 
@@ -90,13 +92,13 @@ def test_what_leads_to_no_step(etcd_raft: Path, request_text: str, answer: Answe
 @pytest.mark.parametrize("seed", [1, 2])
 def test_the_library_is_accepted(etcd_raft: Path, option: str, seed: int) -> None:
     command = [str(etcd_raft), "lockstep", *OPTIONS[option]]
-    judgement = judge_lockstep(command, servers=3, steps=2000, seed=seed, network="at-most-once")
+    judgement = judge_lockstep(command, servers=3, steps=2000, seed=seed, network="unordered")
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("servers", [1, 2, 4, 5])
 def test_the_library_is_accepted_in_clusters_of_other_sizes(etcd_raft: Path, servers: int) -> None:
-    judgement = judge_lockstep([str(etcd_raft), "lockstep"], servers=servers, seed=3, network="at-most-once")
+    judgement = judge_lockstep([str(etcd_raft), "lockstep"], servers=servers, seed=3, network="unordered")
     assert judgement.is_accepted, str(judgement)
 
 
@@ -110,7 +112,7 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     """With one entry in a message, a majority may hold an entry of an old term before the first of the new one."""
     command = [str(etcd_raft), "lockstep", "-message-size", "0", "-fault", fault]
     for seed in (1, 2):
-        judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="at-most-once")
+        judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="unordered")
         assert judgement.verdict in ("reject", "differs"), f"seed {seed}: {judgement}"
 
 

@@ -11,7 +11,9 @@ import pytest
 
 from raftproof.conformance import judge_trace
 from tests.conftest import ROOT
-from tests.system.adapters.faults import ETCD_FAULTS
+from tests.system.adapters.support import (
+    ETCD_FAULTS,
+)
 
 STORED = ROOT / "tests" / "data" / "traces" / "etcd"
 

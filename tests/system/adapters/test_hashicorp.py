@@ -40,7 +40,7 @@ def test_a_recording_is_a_trace(hashicorp_raft: Path, tmp_path: Path) -> None:
     first, *lines = recording(hashicorp_raft, tmp_path, "-duration", "3s", "-loss", "0.1").read_bytes().splitlines()
     header = msgspec.json.decode(first, type=TraceHeader)
     assert header.servers == ("1", "2", "3")
-    assert header.network == "at-most-once"
+    assert header.network == "unordered"
     assert header.source.startswith("github.com/hashicorp/raft v1.7.3")
     sent = set[str | int | None]()
     events, kinds = Counter[str](), Counter[str]()

@@ -4,67 +4,69 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.conformance import judge_lockstep
-from tests.conftest import ROOT
-from tests.support.toolchains import node_command
-from tests.system.adapters.scripted import is_deterministic, is_one_write_accepted, unjudged
+from raftproof.conformance import judge_lockstep, scripted
+from tests.support.toolchains import adapter
+from tests.system.adapters.support import (
+    is_deterministic,
+    is_one_write_accepted,
+)
 
 
 @pytest.fixture(scope="module")
-def peer() -> Sequence[str]:
-    return node_command(ROOT / "adapters" / "liferaft" / "adapter.js")
+def command() -> Sequence[str]:
+    return adapter("liferaft")
 
 
-def test_the_adapter_is_deterministic(peer: Sequence[str]) -> None:
-    assert is_deterministic(peer)
+def test_the_adapter_is_deterministic(command: Sequence[str]) -> None:
+    assert is_deterministic(command)
 
 
-def test_an_injected_fault_is_noticed(peer: Sequence[str]) -> None:
-    assert is_one_write_accepted(peer)
-    assert not is_one_write_accepted(peer, "raise-commit")
+def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
+    assert is_one_write_accepted(command)
+    assert not is_one_write_accepted(command, "raise-commit")
 
 
-def test_it_is_rejected(peer: Sequence[str]) -> None:
-    judgement = judge_lockstep(peer, seed=1)
+def test_it_is_rejected(command: Sequence[str]) -> None:
+    judgement = judge_lockstep(command, seed=1)
     assert judgement.verdict == "reject", str(judgement)
     assert judgement.rejection.rule == "Leader Completeness"
 
 
-def test_a_candidate_without_a_committed_entry_is_elected(peer: Sequence[str]) -> None:
-    with unjudged(peer) as cluster:
-        cluster.elect("1", "2", "3")
-        cluster.write("1", "a", "2")
-        cluster.elect("3", "2")
-        cluster.write("3", "b", "2")
+def test_a_candidate_without_a_committed_entry_is_elected(command: Sequence[str]) -> None:
+    with scripted(command, judged=False) as cluster:
+        cluster.elect("1", "123")
+        cluster.replicate("1", "12", "a")
+        cluster.elect("3", "32")
+        cluster.replicate("3", "32", "b")
         assert (cluster.committed("1"), cluster.committed("3")) == (["a"], ["b"])
 
 
-def test_the_term_of_the_previous_entry_is_ignored(peer: Sequence[str]) -> None:
-    with unjudged(peer) as cluster:
-        cluster.elect("1", "2")
-        cluster.write("1", "a")
-        cluster.elect("2", "3")
-        cluster.write("2", "b", "3")
-        cluster.replicate("2", "1")
+def test_the_term_of_the_previous_entry_is_ignored(command: Sequence[str]) -> None:
+    with scripted(command, judged=False) as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "1", "a")
+        cluster.elect("2", "23")
+        cluster.replicate("2", "23", "b")
+        cluster.replicate("2", "21")
         assert (cluster.committed("1"), cluster.committed("2")) == (["a"], ["b"])
 
 
-def test_a_conflict_in_the_first_entry_does_not_truncate(peer: Sequence[str]) -> None:
-    with unjudged(peer) as cluster:
-        cluster.elect("1", "2")
-        cluster.write("1", "a")
-        cluster.write("1", "b")
-        cluster.elect("2", "3")
+def test_a_conflict_in_the_first_entry_does_not_truncate(command: Sequence[str]) -> None:
+    with scripted(command, judged=False) as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "1", "a")
+        cluster.replicate("1", "1", "b")
+        cluster.elect("2", "23")
         cluster.ask("propose", "2", value="c")
         cluster.pass_on("2", "1")
         assert [(entry.term, entry.data) for entry in cluster.logs["1"]] == [(2, "c"), (1, "b")]
 
 
-def test_an_entry_that_is_sent_twice_is_deleted(peer: Sequence[str]) -> None:
-    with unjudged(peer) as cluster:
-        cluster.elect("1", "2")
-        cluster.write("1", "a", "2")
-        cluster.write("1", "b")
+def test_an_entry_that_is_sent_twice_is_deleted(command: Sequence[str]) -> None:
+    with scripted(command, judged=False) as cluster:
+        cluster.elect("1", "12")
+        cluster.replicate("1", "12", "a")
+        cluster.replicate("1", "1", "b")
         cluster.ask("heartbeat", "1")
         cluster.ask("heartbeat", "1")
         cluster.exchange("1", "2")

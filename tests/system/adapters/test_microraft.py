@@ -2,12 +2,16 @@
 
 import pytest
 
-from raftproof.conformance import judge_lockstep
-from tests.system.adapters.java import adapter, unjudged, with_fault
+from adapters.faulty import with_fault
+from raftproof.conformance import judge_lockstep, scripted
+from tests.support.toolchains import adapter
+from tests.system.adapters.support import (
+    applied,
+)
 
 
 @pytest.mark.parametrize("servers", [3, 5])
-def test_fixed_members_break_no_promise(servers: int) -> None:
+def test_fixed_members_violate_no_property(servers: int) -> None:
     judgement = judge_lockstep(adapter("microraft", "--compact"), servers, 1200, seed=1, allow=["repeat-vote"])
     assert judgement.is_accepted, str(judgement)
 
@@ -23,7 +27,7 @@ def test_a_fault_is_found() -> None:
 
 
 def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:
-    with unjudged(adapter("microraft"), "1234") as cluster:
+    with scripted(adapter("microraft"), "1234", judged=False) as cluster:
         cluster.elect("1", "1234")
         cluster.replicate("1", "1234")
         cluster.ask("change", "1", member="4", to="removed")
@@ -32,42 +36,42 @@ def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:
         cluster.ask("timeout", "1")
         cluster.elect("1", "13")
         cluster.replicate("1", "13", "b")
-        assert [cluster.applied(server) for server in "1234"] == [["b"], ["a"], ["b"], ["a"]]
+        assert [applied(cluster, server) for server in "1234"] == [["b"], ["a"], ["b"], ["a"]]
 
 
 def test_a_removed_candidate_counts_its_own_vote() -> None:
-    with unjudged(adapter("microraft"), "1234") as cluster:
+    with scripted(adapter("microraft"), "1234", judged=False) as cluster:
         cluster.elect("1", "1234")
         cluster.replicate("1", "1234")
         cluster.ask("change", "1", member="1", to="removed")
         for message in list(cluster.waiting):
-            cluster.ask("deliver", message=message["id"])
+            cluster.deliver(message)
         cluster.waiting.clear()
         cluster.ask("timeout", "1")
         cluster.elect("1", "12")
         cluster.elect("3", "34")
-        assert cluster.states["1"]["role"] == cluster.states["3"]["role"] == "leader"
-        assert cluster.states["1"]["term"] == cluster.states["3"]["term"]
+        assert cluster.states["1"].role == cluster.states["3"].role == "leader"
+        assert cluster.states["1"].term == cluster.states["3"].term
 
 
 def test_two_voters_have_no_leader_after_an_interrupted_removal() -> None:
-    with unjudged(adapter("microraft"), "123") as cluster:
+    with scripted(adapter("microraft"), "123", judged=False) as cluster:
         cluster.elect("1", "123")
         cluster.replicate("1", "123")
         cluster.ask("timeout", "3")
         for _ in ("PreVote to 2", "its response"):
-            cluster.ask("deliver", message=cluster.waiting.pop()["id"])
+            cluster.deliver(cluster.waiting.pop())
         cluster.ask("change", "1", member="3", to="removed")
         cluster.replicate("1", "12")
         cluster.ask("change", "1", member="1", to="removed")
         cluster.reboot("1")
         cluster.waiting.clear()
         cluster.ask("timeout", "3")
-        cluster.flow("123")
+        cluster.settle("123")
         for server in "12" * 20:
             cluster.ask("timeout", server)
-            cluster.flow("12")
-            assert cluster.states[server]["role"] == "follower"
+            cluster.settle("12")
+            assert cluster.states[server].role == "follower"
         cluster.reboot("1")
-        cluster.flow("12")
+        cluster.settle("12")
         cluster.elect("2", "12")

@@ -1,51 +1,58 @@
 """noraft, judged: docs/findings/noraft.md."""
 
 import pytest
+from msgspec.structs import replace
 
-from raftproof.conformance import judge_lockstep
-from tests.system.adapters.native import crate, scripted, with_fault
+from adapters.faulty import with_fault
+from raftproof.conformance import judge_lockstep, scripted
+from raftproof.refinement.steps import RequestVoteResponse
+from tests.support.toolchains import adapter
+from tests.system.adapters.support import (
+    ask_among,
+    deliver_oldest,
+)
 
 DIFFERENCES = ("change-before-an-own-commit", "change-before-the-last-is-committed", "longer-log-after-restart")
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(crate("noraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+    judgement = judge_lockstep(adapter("noraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
-    judgement = judge_lockstep(crate("noraft", "--compact"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
+    judgement = judge_lockstep(adapter("noraft", "--compact"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
     assert judgement.verdict == "differs"
     assert "unsafe: change-before-an-own-commit" in str(judgement).splitlines()[0]
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", crate("noraft")), seed=1).verdict == "reject"
+    assert judge_lockstep(with_fault("forget-term", adapter("noraft")), seed=1).verdict == "reject"
 
 
 def test_a_second_vote_in_a_term_goes_to_the_elected_leader() -> None:
-    with scripted(crate("noraft", "--all-votes")) as cluster:
-        cluster.ask_among("3", "timeout")
+    with scripted(adapter("noraft", "--all-votes"), judged=False) as cluster:
+        ask_among(cluster, "3", "timeout")
         cluster.ask("timeout", "1")
-        delayed = next(message for message in cluster.waiting if message["to"] == "3")
+        delayed = next(message for message in cluster.waiting if message.to == "3")
         cluster.settle("12")
         cluster.ask("heartbeat", "1")
-        cluster.deliver("1", "3")
-        cluster.ask("deliver", message=delayed["id"])
-        assert cluster.waiting[-1].items() >= {"from": "3", "to": "1", "term": 1, "granted": True}.items()
+        deliver_oldest(cluster, "1", "3")
+        cluster.deliver(delayed)
+        assert replace(cluster.waiting[-1], id=None) == RequestVoteResponse(sender="3", to="1", term=1, granted=True)
         assert cluster.leaders() == {"1": 1}
 
 
 def test_truncated_entries_return_after_a_restart() -> None:
-    with scripted(crate("noraft")) as cluster:
+    with scripted(adapter("noraft"), judged=False) as cluster:
         cluster.ask("timeout", "1")
-        cluster.deliver("1", "2")
-        cluster.deliver("2", "1")
-        cluster.ask_among("23", "timeout")
+        deliver_oldest(cluster, "1", "2")
+        deliver_oldest(cluster, "2", "1")
+        ask_among(cluster, "23", "timeout")
         cluster.ask("heartbeat", "2")
-        cluster.deliver("2", "1")
-        assert cluster.logs["1"] == []
+        deliver_oldest(cluster, "2", "1")
+        assert cluster.values("1") == []
         cluster.ask("crash", "1")
         cluster.ask("restart", "1")
-        assert cluster.logs["1"] == ["no-op"]
+        assert cluster.values("1") == ["no-op"]

@@ -2,38 +2,43 @@
 
 import pytest
 
-from raftproof.conformance import judge_lockstep
-from tests.system.adapters.native import crate, scripted, with_fault
+from adapters.faulty import with_fault
+from raftproof.conformance import judge_lockstep, scripted
+from tests.support.toolchains import adapter
+from tests.system.adapters.support import (
+    ask_among,
+    deliver_oldest,
+)
 
 DIFFERENCES = ("change-before-an-own-commit", "change-two-servers", "commit-acknowledged-entries")
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_it_differs_only_in_known_conditions(servers: int) -> None:
-    judgement = judge_lockstep(crate("openraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
+    judgement = judge_lockstep(adapter("openraft", "--compact"), servers, 1200, seed=1, spares=2, allow=DIFFERENCES)
     assert judgement.is_accepted, str(judgement)
 
 
 def test_an_injected_fault_is_rejected() -> None:
-    assert judge_lockstep(with_fault("forget-term", crate("openraft")), seed=1).verdict == "reject"
+    assert judge_lockstep(with_fault("forget-term", adapter("openraft")), seed=1).verdict == "reject"
 
 
 def test_a_leader_can_continue_its_term_after_a_restart() -> None:
-    with scripted(crate("openraft", "--restore-leader")) as cluster:
-        cluster.ask_among("123", "timeout")
+    with scripted(adapter("openraft", "--restore-leader"), judged=False) as cluster:
+        ask_among(cluster, "123", "timeout")
         cluster.ask("crash", "1")
         cluster.ask("restart", "1")
         assert cluster.leaders() == {"1": 1}
 
 
 def test_a_heartbeat_commits_entries_after_its_previous_index() -> None:
-    with scripted(crate("openraft")) as cluster:
+    with scripted(adapter("openraft"), judged=False) as cluster:
         cluster.ask("timeout", "1")
         for sender, to in ["12", "21", "13", "13"]:
-            cluster.deliver(sender, to)
+            deliver_oldest(cluster, sender, to)
         cluster.settle("12")
         cluster.ask("heartbeat", "1")
-        heartbeat = next(one for one in cluster.waiting if one["to"] == "3" and not one["entries"])
-        assert (heartbeat["prev_index"], cluster.committed("3")) == (0, [])
-        cluster.ask("deliver", message=heartbeat["id"])
+        heartbeat = next(one for one in cluster.link("1", "3") if not one.entries)
+        assert (heartbeat.prev_index, cluster.committed("3")) == (0, [])
+        cluster.deliver(heartbeat)
         assert cluster.committed("3") == ["no-op"]

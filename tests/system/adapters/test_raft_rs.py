@@ -1,19 +1,17 @@
 """tikv/raft-rs, judged."""
 
 import shlex
-import sys
 from collections import Counter
-from pathlib import Path
 
 import pytest
 
-from adapters.faulty import FAULTS
+from adapters.faulty import FAULTS, with_fault
 from raftproof.cli.main import main
-from raftproof.conformance import judge_lockstep
-from tests.conftest import ROOT
-from tests.system.adapters.driving import driven
-
-FAULTY = str(ROOT / "adapters/faulty.py")
+from raftproof.conformance import judge_lockstep, scripted
+from tests.support.toolchains import adapter
+from tests.system.adapters.support import (
+    run_randomly,
+)
 
 OPTIONS = {
     "plain": (),
@@ -25,21 +23,21 @@ OPTIONS = {
 
 
 @pytest.mark.parametrize("option", OPTIONS)
-def test_answers_are_read_and_depend_on_the_requests_only(raft_rs: Path, option: str) -> None:
-    said = []
+def test_answers_are_read_and_depend_on_the_requests_only(option: str) -> None:
+    steps = []
     for _ in range(2):
-        with driven([str(raft_rs), *OPTIONS[option]]) as cluster:
-            cluster.wander(600, seed=5)
-            said.append(cluster.said)
+        with scripted(adapter("raft_rs", *OPTIONS[option]), strict=True) as cluster:
+            run_randomly(cluster, 600, seed=5)
+            steps.append(cluster.steps)
             assert cluster.rejection is None
             assert max(state.term for state in cluster.states.values()) >= 1
             assert max(state.commit for state in cluster.states.values()) > 3
-    assert said[0] == said[1]
+    assert steps[0] == steps[1]
 
 
-def test_a_follower_that_is_behind_gets_a_snapshot(raft_rs: Path) -> None:
-    with driven([str(raft_rs), "--compact"]) as cluster:
-        cluster.elect("1", "2")
+def test_a_follower_that_is_behind_gets_a_snapshot() -> None:
+    with scripted(adapter("raft_rs", "--compact"), strict=True) as cluster:
+        cluster.elect("1", "12")
         for number in range(6):
             cluster.ask("propose", "1", value=f"w{number}")
             cluster.exchange("1", "2")
@@ -54,9 +52,9 @@ def test_a_follower_that_is_behind_gets_a_snapshot(raft_rs: Path) -> None:
         assert cluster.rejection is None
 
 
-def test_what_is_on_disk_comes_back(raft_rs: Path) -> None:
-    with driven([str(raft_rs)]) as cluster:
-        cluster.elect("1", "2")
+def test_a_restart_restores_the_disk() -> None:
+    with scripted(adapter("raft_rs"), strict=True) as cluster:
+        cluster.elect("1", "12")
         cluster.ask("propose", "1", value="x")
         for _ in range(3):
             cluster.exchange("1", "2")
@@ -68,10 +66,10 @@ def test_what_is_on_disk_comes_back(raft_rs: Path) -> None:
         assert cluster.rejection is None
 
 
-def test_a_refused_candidate_learns_what_is_committed(raft_rs: Path) -> None:
+def test_a_refused_candidate_learns_what_is_committed() -> None:
     """A vote that is refused tells the commit index: nowhere else in Raft does a candidate learn it."""
-    with driven([str(raft_rs)]) as cluster:
-        cluster.elect("1", "2")
+    with scripted(adapter("raft_rs"), strict=True) as cluster:
+        cluster.elect("1", "12")
         cluster.pass_on("1", "3")
         cluster.exchange("1", "2")
         cluster.ask("propose", "1", value="x")
@@ -85,18 +83,18 @@ def test_a_refused_candidate_learns_what_is_committed(raft_rs: Path) -> None:
 
 @pytest.mark.parametrize("option", OPTIONS)
 @pytest.mark.parametrize("servers", [3, 5])
-def test_it_is_accepted(raft_rs: Path, option: str, servers: int) -> None:
-    judgement = judge_lockstep([str(raft_rs), *OPTIONS[option]], servers, 2000, seed=1, runs=20)
+def test_it_is_accepted(option: str, servers: int) -> None:
+    judgement = judge_lockstep(adapter("raft_rs", *OPTIONS[option]), servers, 2000, seed=1, runs=20)
     assert judgement.is_accepted, str(judgement)
 
 
 @pytest.mark.parametrize("fault", FAULTS)
-def test_every_lie_is_found(raft_rs: Path, fault: str) -> None:
-    judgement = judge_lockstep([sys.executable, FAULTY, fault, str(raft_rs)], steps=2000, seed=1, runs=20)
+def test_every_fault_is_found(fault: str) -> None:
+    judgement = judge_lockstep(with_fault(fault, adapter("raft_rs")), steps=2000, seed=1, runs=20)
     assert judgement.verdict in ("reject", "differs"), str(judgement)
 
 
 @pytest.mark.parametrize("option", OPTIONS)
-def test_the_adapter_passes_the_questions(raft_rs: Path, option: str) -> None:
-    command = [str(raft_rs), *OPTIONS[option]]
+def test_the_adapter_passes_the_questions(option: str) -> None:
+    command = adapter("raft_rs", *OPTIONS[option])
     assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command)]) == 0

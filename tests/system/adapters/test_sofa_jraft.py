@@ -2,8 +2,12 @@
 
 import pytest
 
-from raftproof.conformance import judge_lockstep
-from tests.system.adapters.java import adapter, unjudged, with_fault
+from adapters.faulty import with_fault
+from raftproof.conformance import judge_lockstep, scripted
+from tests.support.toolchains import adapter
+from tests.system.adapters.support import (
+    applied,
+)
 
 
 @pytest.mark.parametrize("servers", [3, 5])
@@ -32,7 +36,7 @@ def test_a_fault_is_found() -> None:
 
 @pytest.mark.parametrize("restarts", [False, True])
 def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(restarts: bool) -> None:
-    with unjudged(adapter("sofa_jraft"), "123") as cluster:
+    with scripted(adapter("sofa_jraft"), "123", judged=False) as cluster:
         cluster.elect("1", "123")
         cluster.replicate("1", "123")
         cluster.replicate("1", "1", "a", "b")
@@ -41,28 +45,28 @@ def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(restarts: 
             cluster.reboot("1")
         cluster.elect("2", "23")
         cluster.replicate("2", "123")
-        assert (cluster.states["1"]["commit"], cluster.states["1"]["last"]) == (4 if restarts else 2, 2)
+        assert (cluster.states["1"].commit, cluster.states["1"].last) == (4 if restarts else 2, 2)
         cluster.elect("1", "123")
         cluster.replicate("1", "123", "c")
-        assert cluster.states["1"]["role"] == "leader"
-        assert cluster.applied("1") == ([] if restarts else ["c"])
+        assert cluster.states["1"].role == "leader"
+        assert applied(cluster, "1") == ([] if restarts else ["c"])
 
 
 def test_a_late_refusal_during_a_snapshot_stops_replication() -> None:
-    with unjudged(adapter("sofa_jraft", "--compact"), "123") as cluster:
+    with scripted(adapter("sofa_jraft", "--compact"), "123", judged=False) as cluster:
         cluster.elect("2", "123")
         cluster.replicate("2", "123")
         cluster.replicate("2", "12", "a")
         cluster.elect("1", "12")
         cluster.ask("heartbeat", "1")
-        probe, heartbeat = (message for message in cluster.waiting if message["to"] == "3")
+        *_vote_requests, probe, heartbeat = cluster.link("1", "3")
         for value in "bcdefghi":
             cluster.ask("propose", "1", value=value)
-            cluster.flow("12")
+            cluster.settle("12")
         cluster.waiting = [heartbeat, probe]
         for value in "jklmnopq":
             cluster.replicate("1", "123", value)
-        assert (cluster.applied("1")[-1], cluster.applied("3")) == ("q", [])
+        assert (applied(cluster, "1")[-1], applied(cluster, "3")) == ("q", [])
         cluster.elect("2", "123")
         cluster.replicate("2", "123")
-        assert cluster.applied("3") == cluster.applied("1")
+        assert applied(cluster, "3") == applied(cluster, "1")

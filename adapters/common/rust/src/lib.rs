@@ -9,7 +9,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub trait Server {
     type Message: Clone;
     const NAME: &str;
-    const NETWORK: &str = "any";
+    const NETWORK: &str = "duplicating";
     /// The requests for which the library has no feature.
     const UNSUPPORTED: &[&str] = &[];
 

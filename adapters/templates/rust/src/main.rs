@@ -73,7 +73,7 @@ impl Cluster {
             steps.push(server.step("start"));
             self.servers.push(server);
         }
-        let header = json!({"format": "raftproof/trace/1", "servers": request["servers"], "network": "any"});
+        let header = json!({"format": "raftproof/trace/1", "servers": request["servers"], "network": "duplicating"});
         json!({"peer": "tiny Raft in Rust", "header": header, "can": ["crash_after"], "steps": steps})
     }
 

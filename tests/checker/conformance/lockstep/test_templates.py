@@ -7,32 +7,18 @@ import pytest
 from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
 from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter
-from tests.conftest import ROOT
-from tests.support.toolchains import BUILD, build, go_program, java_command, rust_program
-
-TEMPLATES = ROOT / "adapters/templates"
-
-
-def c_command() -> list[str]:
-    into = str(BUILD / "c_template")
-    build(TEMPLATES / "c", ["cc", "--version"], ["cc", "-Wall", "-Werror", "-o", into, "adapter.c"])
-    return [into]
-
-
-COMMANDS = {
-    "c": c_command,
-    "go": lambda: [str(go_program(TEMPLATES / "go", "go_template"))],
-    "rust": lambda: [str(rust_program(TEMPLATES / "rust", "adapter"))],
-    "java": lambda: java_command(TEMPLATES / "java", "Adapter"),
-}
+from raftproof.conformance.lockstep.script_judge import judge_script_on
+from tests.support import toolchains
 
 
 @pytest.mark.thorough(but=["[c]"])
-@pytest.mark.parametrize("language", COMMANDS)
+@pytest.mark.parametrize("language", ["c", "go", "rust", "java"])
 def test_a_template_is_correct(language: str) -> None:
-    with closing(AdapterProcess(COMMANDS[language]())) as adapter:
+    with closing(AdapterProcess(toolchains.adapter(f"templates/{language}"))) as adapter:
         judgement = check_adapter(adapter)
         assert judgement.checked == len(QUESTIONS), str(judgement)
+        judgement = judge_script_on(adapter, "figure-8")
+        assert judgement.is_accepted, str(judgement)
         for servers, steps in ((1, 400), (2, 400), (3, 2_000), (5, 1_200)):
             judgement = judge_adapter(adapter, LockstepPlan(servers, steps, seed=1))
             assert judgement.is_accepted, str(judgement)

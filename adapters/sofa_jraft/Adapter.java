@@ -17,7 +17,7 @@ import java.util.*;
 import java.util.concurrent.ExecutorService;
 
 /** A SOFAJRaft node. Term, vote and snapshots are in the library's own files. */
-final class Peer extends Server {
+final class Adapter extends Server {
     private final class Machine extends StateMachineAdapter {
         private static final String FILE = "applied";
 
@@ -57,10 +57,10 @@ final class Peer extends Server {
     public static void main(String[] arguments) throws Exception {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
         OneThread.install(GROUP);
-        new Cluster(new Cluster.Library("SOFAJRaft 1.4.1", "at-most-once", "appended", Peer::new), arguments).serve();
+        new Cluster(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", Adapter::new), arguments).serve();
     }
 
-    Peer(Cluster cluster, String name) {
+    Adapter(Cluster cluster, String name) {
         super(cluster, name);
     }
 

@@ -11,7 +11,7 @@ import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
 
 /** A MicroRaft node. The adapter is its executor, transport, clock and state machine. */
-final class Peer extends Server implements RaftNodeExecutor, Transport, StateMachine {
+final class Adapter extends Server implements RaftNodeExecutor, Transport, StateMachine {
     record Endpoint(String getId) implements RaftEndpoint {}
 
     private static final String NO_OP = "no-op";
@@ -31,10 +31,10 @@ final class Peer extends Server implements RaftNodeExecutor, Transport, StateMac
 
     public static void main(String[] arguments) throws Exception {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
-        new Cluster(new Cluster.Library("MicroRaft 0.9", "any", "appended", Peer::new), arguments).serve();
+        new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", Adapter::new), arguments).serve();
     }
 
-    Peer(Cluster cluster, String name) {
+    Adapter(Cluster cluster, String name) {
         super(cluster, name);
     }
 
@@ -83,7 +83,7 @@ final class Peer extends Server implements RaftNodeExecutor, Transport, StateMac
             case "learner" -> MembershipChangeMode.ADD_LEARNER;
             default -> MembershipChangeMode.REMOVE_MEMBER;
         };
-        var peer = (Peer) cluster.servers.get(member);
+        var peer = (Adapter) cluster.servers.get(member);
         boolean removes = mode == MembershipChangeMode.REMOVE_MEMBER;
         if (peer.wasRemoved && !removes) return; // a removed node terminates for good
         var result = node.changeMembership(new Endpoint(member), mode, node.getCommittedMembers().getLogIndex());

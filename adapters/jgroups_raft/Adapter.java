@@ -9,7 +9,7 @@ import org.jgroups.stack.Protocol;
 import org.jgroups.util.*;
 
 /** The protocols RAFT and ELECTION on the library's FileBasedLog. The adapter replaces the JGroups stack below. */
-final class Peer extends Server implements StateMachine {
+final class Adapter extends Server implements StateMachine {
     /** RAFT without its thread: the adapter processes the queue. */
     private static final class Raft extends RAFT {
         @Override
@@ -54,10 +54,10 @@ final class Peer extends Server implements StateMachine {
     private List<String> reachable;
 
     public static void main(String[] arguments) throws Exception {
-        new Cluster(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", Peer::new), arguments).serve();
+        new Cluster(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", Adapter::new), arguments).serve();
     }
 
-    Peer(Cluster cluster, String name) {
+    Adapter(Cluster cluster, String name) {
         super(cluster, name);
         CONFIGURATIONS.clear();
     }
@@ -135,7 +135,7 @@ final class Peer extends Server implements StateMachine {
     }
 
     private View currentView() {
-        return View.create(address(reachable.get(0)), 1, reachable.stream().map(Peer::address).toList());
+        return View.create(address(reachable.get(0)), 1, reachable.stream().map(Adapter::address).toList());
     }
 
     private static Address address(String name) {

@@ -1,0 +1,123 @@
+"""The command `python -m adapters`: build the adapter of a library, and run `raftproof judge` on it."""
+
+import argparse
+import shlex
+import subprocess
+import sys
+from collections.abc import Sequence
+
+from adapters import faulty, toolchains
+from adapters.library import build, describe, library_names
+from raftproof.cli.exits import USAGE_ERROR
+from raftproof.cli.main import main as raftproof
+from raftproof.errors import RaftproofError, UsageError
+
+USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
+
+DESCRIPTION = """\
+Build the adapter of a Raft library, and judge the library. Without NAME, list the libraries.
+
+Judge options go to `raftproof judge lockstep`; see its --help. For a library that is recorded,
+they go to `raftproof judge trace`. Adapter options replace the `options` in NAME/adapter.toml;
+NAME/README.md lists them.
+"""
+
+EPILOG = """\
+examples:
+  python -m adapters etcd_raft
+  python -m adapters etcd_raft --servers 5 --seed 7 -- -pre-vote
+  python -m adapters etcd_raft --fault forget-vote
+  python -m adapters jgroups_raft --script figure-8
+  python -m adapters templates/go --check-adapter
+
+exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 5 differs
+"""
+
+
+def argument_parser() -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="adapters",
+        usage=USAGE,
+        description=DESCRIPTION,
+        epilog=EPILOG,
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+        allow_abbrev=False,  # an abbreviation could be an option of the judge
+    )
+    parser.add_argument("name", nargs="?", metavar="NAME", help="a folder of adapters/")
+    parser.add_argument("--build", action="store_true", help="only build; print the command that starts the adapter")
+    parser.add_argument(
+        "--fault",
+        choices=faulty.FAULTS,
+        metavar="FAULT",
+        help=f"falsify the adapter's responses, to see that the judge notices: {', '.join(faulty.FAULTS)}",
+    )
+    return parser
+
+
+def main(arguments: Sequence[str]) -> int:
+    """Run the command; return its exit code."""
+    adapter_options = None
+    if "--" in arguments:
+        separator = arguments.index("--")
+        adapter_options = arguments[separator + 1 :]
+        arguments = arguments[:separator]
+    parser = argument_parser()
+    chosen, judge_options = parser.parse_known_args(arguments)
+    if chosen.name is None and arguments:
+        parser.error("expected the NAME of a library before the options")
+    try:
+        if chosen.name is None:
+            print_libraries()
+            return 0
+        command = adapter_command(chosen.name, adapter_options, chosen.fault)
+        if chosen.build:
+            print(shlex.join(command))
+            return 0
+        return judge(chosen.name, command, judge_options)
+    except RaftproofError as error:
+        print(f"adapters: {error}", file=sys.stderr)
+        return USAGE_ERROR
+
+
+def print_libraries() -> None:
+    row = "{:<16}{:<16}{:<17}{:<11}{}".format
+    print(row("NAME", "LIBRARY", "VERSION", "TOOLCHAIN", "JUDGED BY"))
+    for name in library_names():
+        description = describe(name)
+        print(row(name, description.library, description.version, description.toolchain, description.mode))
+    print("\nTo build and judge one: python -m adapters NAME. More: python -m adapters --help")
+
+
+def adapter_command(name: str, options: Sequence[str] | None, fault: str | None) -> list[str]:
+    """Build an adapter; return its command with options. None stands for those of its description."""
+    description = describe(name)
+    if fault and description.mode != "lockstep":
+        raise UsageError(f"--fault needs a lockstep adapter, but {name} records a trace")
+    print(f"building {name} ({description.toolchain})", file=sys.stderr)
+    command = [*build(name), *(description.options if options is None else options)]
+    return faulty.with_fault(fault, command) if fault else command
+
+
+def judge(name: str, command: Sequence[str], options: Sequence[str]) -> int:
+    """Run the judge on a built adapter. Print its command first, so that the user can repeat and vary it."""
+    description = describe(name)
+    if description.mode == "lockstep":
+        subject = ["--adapter", shlex.join(command)]
+    elif any(option.startswith(("--script", "--check-adapter")) for option in options):
+        raise UsageError(f"--script and --check-adapter need a lockstep adapter, but {name} records a trace")
+    else:
+        subject = [record(name, command)]
+    arguments = ["judge", description.mode, *subject, *description.judge, *options]
+    print(shlex.join(["raftproof", *arguments]), file=sys.stderr)
+    return raftproof(arguments)
+
+
+def record(name: str, command: Sequence[str]) -> str:
+    """Run a program that prints a trace; return the path of a file with this trace."""
+    path = toolchains.BUILD / f"{name}.trace.ndjson"
+    print(f"{shlex.join(command)} > {shlex.quote(str(path))}", file=sys.stderr)
+    with path.open("wb") as trace:
+        done = subprocess.run(command, stdout=trace, check=False)
+    if done.returncode:
+        raise UsageError(f"the recording of {name} ended with exit code {done.returncode}")
+    return str(path)

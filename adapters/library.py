@@ -1,0 +1,74 @@
+"""The description of an adapter: the file adapter.toml in its folder. There is no other list of libraries."""
+
+from pathlib import Path
+from typing import Literal, assert_never
+
+import msgspec
+
+from adapters import toolchains
+from raftproof.errors import UsageError, unknown_name
+
+ADAPTERS = Path(__file__).parent
+
+
+class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The fields of adapter.toml."""
+
+    library: str
+    """The name of the library, as its authors write it."""
+    toolchain: Literal["c", "go", "rust", "java", "node", "python"]
+    version: str = ""
+    """For the list of libraries. The lock file of the toolchain decides which version is built."""
+    mode: Literal["lockstep", "trace"] = "lockstep"
+    """The subcommand of `raftproof judge`. With "trace", the program runs by itself and prints a trace."""
+    build: tuple[str, ...] = ()
+    """More arguments for the compiler."""
+    arguments: tuple[str, ...] = ()
+    """Arguments that the program always needs."""
+    options: tuple[str, ...] = ()
+    """The options of the program in `python -m adapters`, unless the user gives others."""
+    judge: tuple[str, ...] = ()
+    """The options of the judge in `python -m adapters`. Those of the user follow, and override them."""
+
+
+def library_names() -> list[str]:
+    """Return the folders of the libraries, without the templates."""
+    return sorted(path.parent.name for path in ADAPTERS.glob("*/adapter.toml"))
+
+
+def describe(name: str) -> Description:
+    """Read the description in a folder, such as "etcd_raft" or "templates/go". Raises UsageError."""
+    path = ADAPTERS / name / "adapter.toml"
+    if not path.is_file():
+        raise unknown_name("library", name, library_names())
+    try:
+        return msgspec.toml.decode(path.read_bytes(), type=Description)
+    except msgspec.DecodeError as error:
+        raise UsageError(f"invalid {path}: {error}") from error
+
+
+def build(name: str) -> list[str]:
+    """Build the adapter in a folder; return the command that starts it, without options.
+
+    Raises UsageError for an unknown name, and the errors of `adapters.toolchains`.
+    """
+    description = describe(name)
+    return [*build_program(ADAPTERS / name, description), *description.arguments]
+
+
+def build_program(folder: Path, description: Description) -> tuple[str, ...]:
+    flags = description.build
+    match description.toolchain:
+        case "c":
+            return (str(toolchains.c_program(folder, flags)),)
+        case "go":
+            return (str(toolchains.go_program(folder, folder.name, command=("build", *flags))),)
+        case "rust":
+            return (str(toolchains.rust_program(folder, flags)),)
+        case "java":
+            return toolchains.java_command(folder, "Adapter", flags)
+        case "node":
+            return toolchains.node_command(folder / "adapter.js")
+        case "python":
+            return toolchains.python_command(folder / "adapter.py")
+    assert_never(description.toolchain)

@@ -1,0 +1,171 @@
+"""Build a program in C, Go, Rust, Java, JavaScript or Python from pinned dependencies, into build/programs.
+
+Each build has two parts, and their failures mean different things. The download can fail on a correct tree
+(UnavailableError): a tool is missing, or there is no network. The compilation cannot (BuildError).
+
+The functions are cached, because tests ask for the same program many times. The tests and benchmarks also use them for
+programs that are not adapters, such as etcd.
+"""
+
+import fcntl
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+import tomllib
+import zlib
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import cache
+from pathlib import Path
+
+from raftproof.errors import RaftproofError
+
+BUILD = Path(__file__).parent.parent / "build" / "programs"
+
+BUILD_TIMEOUT_S = 3600
+
+SHOWN_OUTPUT_CHARACTERS = 2000
+
+JVM_OPTIONS = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+"""These programs run for seconds: the optimizing compiler and a parallel collector would only cost time."""
+
+
+class UnavailableError(RaftproofError):
+    """Raised when a tool is not installed, or a download fails."""
+
+
+class BuildError(RaftproofError):
+    """Raised when a program does not compile."""
+
+
+@cache
+def c_program(folder: Path, flags: tuple[str, ...] = ()) -> Path:
+    """Return the program of the C files in a folder."""
+    require_tools(folder, "cc")
+    program = BUILD / folder.name
+    with locked(folder):
+        compile_in(folder, ["cc", "-o", str(program), *files_in(folder, "*.c"), *flags])
+    return program
+
+
+@cache
+def go_program(folder: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
+    """Return the program of a package of the Go module in a folder. `command` has the arguments of `go`."""
+    require_tools(folder, "go")
+    program = BUILD / name
+    with_tests = ["-test"] if command[0] == "test" else []
+    with locked(folder):
+        download_in(folder, ["go", "list", "-deps", *with_tests, package])
+        compile_in(folder, ["go", *command, "-o", str(program), package])
+    return program
+
+
+@cache
+def rust_program(folder: Path, flags: tuple[str, ...] = ()) -> Path:
+    """Return the program of the Cargo package in a folder."""
+    require_tools(folder, "cargo")
+    with locked(folder):
+        download_in(folder, ["cargo", "fetch", "--locked", "--quiet"])
+        compile_in(folder, ["cargo", "build", "--locked", "--quiet", *flags])
+    manifest = tomllib.loads((folder / "Cargo.toml").read_text(encoding="utf-8"))
+    return BUILD / "cargo" / "debug" / str(manifest["package"]["name"])
+
+
+@cache
+def java_command(folder: Path, main_class: str, flags: tuple[str, ...] = ()) -> tuple[str, ...]:
+    """Return the command that runs the Java files in a folder, with the dependencies of its pom.xml."""
+    require_tools(folder, "java", "javac", "mvn")
+    pom = folder / "pom.xml"
+    maven = ["mvn", "--quiet", "--batch-mode", "--file", str(pom), "dependency:copy-dependencies"]
+    with locked(folder):
+        jars = packages_folder(pom)
+        download_once(jars, [*maven, f"-DoutputDirectory={jars}"])
+        compile_in(folder, ["javac", "-cp", f"{jars}/*", "-d", str(jars), *flags, *files_in(folder, "*.java")])
+    return "java", *JVM_OPTIONS, "-cp", f"{jars}:{jars}/*", main_class
+
+
+@cache
+def node_command(script: Path) -> tuple[str, ...]:
+    """Return the command that runs a script with the packages of the package-lock.json beside it."""
+    require_tools(script.parent, "node", "npm")
+    with locked(script.parent):
+        packages = packages_folder(script.with_name("package-lock.json"))
+        for name in ("package.json", "package-lock.json"):
+            shutil.copyfile(script.with_name(name), packages / name)
+        download_once(packages, ["npm", "install", "--no-save", "--ignore-scripts", "--no-audit", "--no-fund"])
+    return "env", f"NODE_PATH={packages / 'node_modules'}", "node", str(script)
+
+
+@cache
+def python_command(script: Path, requirements: str = "requirements.txt") -> tuple[str, ...]:
+    """Return the command that runs a script with the packages of a requirements file beside it."""
+    pins = script.with_name(requirements)
+    pip = [sys.executable, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "--no-deps"]
+    with locked(script.parent):
+        packages = packages_folder(pins)
+        download_once(packages, [*pip, "--target", ".", "--requirement", str(pins)])
+    return "env", f"PYTHONPATH={packages}", sys.executable, str(script)
+
+
+def require_tools(folder: Path, *tools: str) -> None:
+    for tool in tools:
+        if shutil.which(tool) is None:
+            raise UnavailableError(f"cannot build {folder.name}: {tool} is not installed, or not in PATH")
+
+
+@contextmanager
+def locked(folder: Path) -> Iterator[None]:
+    """Let only one process at a time build a folder: tests run in parallel."""
+    BUILD.mkdir(parents=True, exist_ok=True)
+    with (BUILD / f"{folder.name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def files_in(folder: Path, pattern: str) -> list[str]:
+    return sorted(path.name for path in folder.glob(pattern))
+
+
+def packages_folder(pins: Path) -> Path:
+    """Return the folder for the packages that a file pins. Other versions get another folder, so none is left over."""
+    folder = BUILD / f"{pins.parent.name}-{zlib.crc32(pins.read_bytes()):08x}"
+    folder.mkdir(exist_ok=True)
+    return folder
+
+
+def download_once(packages: Path, command: Sequence[str]) -> None:
+    """Fill a folder of packages, unless an earlier download has finished. Later builds then need no network."""
+    finished = packages / ".downloaded"
+    if not finished.exists():
+        download_in(packages, command)
+        finished.touch()
+
+
+def download_in(folder: Path, command: Sequence[str]) -> None:
+    failure = failure_of(command, folder)
+    if failure:
+        raise UnavailableError(f"cannot download the dependencies of {folder.name}: {failure}")
+
+
+def compile_in(folder: Path, command: Sequence[str]) -> None:
+    failure = failure_of(command, folder)
+    if failure:
+        raise BuildError(f"cannot compile {folder.name}: {failure}")
+
+
+def failure_of(command: Sequence[str], folder: Path) -> str | None:
+    """Run a command in a folder. If it fails, return the command and the end of its output."""
+    # Go must not download another compiler. All Rust packages share the compiled dependencies.
+    environment = os.environ | {"GOTOOLCHAIN": "local", "CARGO_TARGET_DIR": str(BUILD / "cargo")}
+    try:
+        done = subprocess.run(
+            command, cwd=folder, env=environment, capture_output=True, text=True, timeout=BUILD_TIMEOUT_S, check=False
+        )
+    except subprocess.TimeoutExpired:
+        return f"`{shlex.join(command)}` did not finish within {BUILD_TIMEOUT_S} s"
+    if done.returncode == 0:
+        return None
+    output = (done.stdout + done.stderr).strip()
+    return f"`{shlex.join(command)}` failed:\n{output[-SHOWN_OUTPUT_CHARACTERS:]}"

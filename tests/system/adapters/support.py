@@ -1,0 +1,77 @@
+"""Checks that the tests of several libraries share."""
+
+import random
+from collections.abc import Sequence
+
+from adapters.faulty import with_fault
+from raftproof.conformance import ScriptedCluster, scripted
+
+ETCD_FAULTS = (
+    "drop-vote",
+    "raise-commit",
+    "old-term-commit",
+    "wrong-term",
+    "flip-reject",
+    "forget-vote",
+    "double-vote",
+    "lose-entry-on-restart",
+    "unsynced-write",
+)
+"""The values of `-fault` in the adapter of etcd's raft. The judges must find each."""
+
+
+def ask_among(cluster: ScriptedCluster, group: str, do: str, **fields: str) -> None:
+    """Send a request to the first server of a group, whose servers reach only each other."""
+    cluster.ask(do, group[0], **fields)
+    cluster.settle(group)
+
+
+def deliver_oldest(cluster: ScriptedCluster, sender: str, to: str) -> None:
+    cluster.deliver(cluster.link(sender, to)[0])
+
+
+def applied(cluster: ScriptedCluster, server: str) -> list[str]:
+    """Return the values that a Java library has given to its state machine. This request is not in the protocol."""
+    return cluster.adapter.ask({"do": "applied", "server": server})["applied"].split()
+
+
+def run_randomly(cluster: ScriptedCluster, requests: int, seed: int) -> None:
+    """Send random requests: messages keep their order, some are lost, and now and then there is an election."""
+    rng = random.Random(seed)
+    servers = list(cluster.states)
+    for number in range(requests):
+        leaders = list(cluster.leaders())
+        if cluster.waiting and rng.random() < 0.8:
+            message = rng.choice(cluster.waiting)
+            first, *others = cluster.take(message.sender, message.to)
+            cluster.waiting += others
+            if rng.random() < 0.95:
+                cluster.deliver(first)
+        elif leaders and rng.random() < 0.9:
+            cluster.ask("propose", rng.choice(leaders), value=f"w{number}")
+            cluster.ask("heartbeat", rng.choice(leaders))
+        elif not cluster.waiting or rng.random() < 0.1:
+            cluster.ask("timeout", rng.choice(servers))
+
+
+def is_deterministic(command: Sequence[str]) -> bool:
+    """Return whether two processes take the same steps, although Python orders their sets differently."""
+    steps = []
+    for hash_seed in "12":
+        with scripted(["env", f"PYTHONHASHSEED={hash_seed}", *command]) as cluster:
+            run_randomly(cluster, 300, seed=5)
+            steps.append(cluster.steps)
+    return steps[0] == steps[1]
+
+
+def is_one_write_accepted(command: Sequence[str], fault: str | None = None) -> bool:
+    """Judge one election and one commit strictly. This schedule avoids the library's own bugs."""
+    with scripted(with_fault(fault, command) if fault else command, strict=True) as cluster:
+        cluster.elect("1", "123")
+        cluster.ask("heartbeat", "1")
+        cluster.ask("propose", "1", value="a")
+        cluster.ask("heartbeat", "1")
+        cluster.exchange("1", "2")
+        cluster.exchange("1", "3")
+        assert cluster.states["1"].commit == 1
+        return cluster.rejection is None
