@@ -7,10 +7,8 @@ the README and the tutorials run: new readers start with them. A block marked "c
 
 import contextlib
 import difflib
-import json
 import os
 import re
-import runpy
 import shutil
 import subprocess
 import sys
@@ -19,6 +17,9 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.raft import Bounds
+from raftproof.report.counterexample_file import load, narrated, replay
+from raftproof.report.svg import svg
 from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
@@ -88,13 +89,15 @@ def test_examples_print_what_is_shown(
 
 def compare_picture(folder: Path, rewrite: bool) -> None:
     """Check that the pictures of the README show the counterexample of the tutorial."""
-    found = json.loads((folder / "vote-for-whoever-asks-first-leader-completeness.json").read_text(encoding="utf-8"))
-    draw = runpy.run_path(str(PICTURES / "draw.py"))["draw"]
+    saved = folder / "vote-for-whoever-asks-first-leader-completeness.json"
+    read = load(saved)
+    narration = narrated(replay(read).found, Bounds.from_dict(read.bounds), read.mutant)
+    assert saved.with_suffix(".svg").read_text(encoding="utf-8") == svg(narration)
     for theme in ("light", "dark"):
         path = PICTURES / f"counterexample-{theme}.svg"
         if rewrite:
-            path.write_text(draw(found, theme), encoding="utf-8")
-        assert path.read_text(encoding="utf-8") == draw(found, theme)
+            path.write_text(svg(narration, theme), encoding="utf-8")
+        assert path.read_text(encoding="utf-8") == svg(narration, theme)
 
 
 def execute(kind: str, code: str, folder: Path) -> str:

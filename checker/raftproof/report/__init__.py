@@ -1,23 +1,26 @@
-"""Results and counterexamples as text, JSON, ITF, Mermaid diagrams and graphs."""
+"""Results and behaviours, for people and for other programs.
 
+`narration` puts a behaviour into words, and `drawing` draws it. The other modules render these two: `steps_text` for
+the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page. `text` has the verdict of a
+result, and `graph` exports state graphs.
+"""
+
+from raftproof.report.description import assert_holds, describe
 from raftproof.report.document import SCHEMA, itf_document, result_document
 from raftproof.report.graph import dot, graphml, labelled_graph
 from raftproof.report.labels import Labels, PlainLabels
-from raftproof.report.text import assert_holds, counterexample_text, describe, event_lines, mermaid, result_text
+from raftproof.report.text import result_text
 
 __all__ = [
     "SCHEMA",
     "Labels",
     "PlainLabels",
     "assert_holds",
-    "counterexample_text",
     "describe",
     "dot",
-    "event_lines",
     "graphml",
     "itf_document",
     "labelled_graph",
-    "mermaid",
     "result_document",
     "result_text",
 ]

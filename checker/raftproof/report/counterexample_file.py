@@ -14,14 +14,14 @@ from raftproof.files import read_file
 from raftproof.model import Deliver
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutants import mutant_named
 from raftproof.raft.process import ModelInput
 from raftproof.raft.properties import property_named
 from raftproof.raft.rules import split_name, variant_name, variant_named
 from raftproof.raft.system import raft_system
-from raftproof.report import SCHEMA
-from raftproof.report.document import counterexample_document
+from raftproof.report.document import SCHEMA, counterexample_document
+from raftproof.report.narration.raft import RaftNarrator
+from raftproof.report.narration.records import Narration
 
 
 class RecordedEvent(msgspec.Struct, frozen=True):
@@ -57,9 +57,14 @@ class Replayed(msgspec.Struct, frozen=True):
     impossible: int | None
 
 
+def narrated(found: Counterexample, bounds: Bounds, mutant: str | None) -> Narration:
+    """Narrate a counterexample of the Raft model."""
+    return RaftNarrator(bounds, mutant).counterexample(found)
+
+
 def recorded(found: Counterexample, bounds: Bounds, mutant: str | None, version: str) -> dict[str, Any]:
     """Return a counterexample as plain JSON values that `load` can read back."""
-    document = counterexample_document(found, RaftLabels())
+    document = counterexample_document(found, narrated(found, bounds, mutant))
     for shown, event in zip(document["events"], found.events, strict=True):
         shown["input"] = msgspec.to_builtins(_recorded_input(event))
         shown["lost"] = event.lost
@@ -81,7 +86,7 @@ def _recorded_input(event: Event) -> ModelInput:
 
 
 def load(path: Path) -> Recorded:
-    """Read a counterexample file. Raises UsageError, naming the file and the error."""
+    """Read a counterexample file. Raises FormatError, naming the file and the error."""
     content = read_file(path).replace(b'"QuorumTimeout"', b'"CheckQuorum"')  # the name in earlier versions
     try:
         read = msgspec.json.decode(content, type=Recorded)
@@ -115,19 +120,19 @@ def events_of(read: Recorded) -> list[Event]:
 
 def replay(read: Recorded, rules: str | None = None) -> Replayed:
     """Replay a recorded counterexample on the implementation or on own rules, with its mutant if it names one."""
-    bounds, variant = Bounds.from_dict(read.bounds), variant_named(variant_of(read, rules))
-    claims = [] if read.property == RAISED else [property_named(read.property, bounds, variant)]
+    bounds = Bounds.from_dict(read.bounds)
+    variant = variant_named(variant_of(read, rules))
+    properties = [] if read.property == RAISED else [property_named(read.property, bounds, variant)]
     semantics = Semantics(raft_system(bounds, variant))
     events = events_of(read)
     executed = execute(semantics, events)
     if executed is None:
         possible = next(n for n in range(len(events)) if execute(semantics, events[: n + 1]) is None)
         found = counterexample(semantics, read.property, events[:possible])
-        return Replayed(found, None, possible + 1)
-    violation = first_violation(semantics, claims, executed)
-    length = violation[0] if violation else len(executed)
-    found = counterexample(semantics, violation[1] if violation else read.property, events[:length])
-    return Replayed(explained(found, claims), violation[1] if violation else None, None)
+        return Replayed(found, violated=None, impossible=possible + 1)
+    length, violated = first_violation(semantics, properties, executed) or (len(executed), None)
+    found = counterexample(semantics, violated or read.property, events[:length])
+    return Replayed(explained(found, properties), violated, impossible=None)
 
 
 def _event(read: RecordedEvent, bounds: Bounds) -> Event:

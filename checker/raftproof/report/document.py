@@ -4,23 +4,16 @@ import enum
 from dataclasses import asdict
 from typing import Any
 
+import msgspec
+
 from raftproof.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation
 from raftproof.model import Kind
-from raftproof.report.labels import Labels, event_text, fields_of
-from raftproof.report.text import changes
+from raftproof.report.description import narration_of
+from raftproof.report.labels import Labels, fields_of
+from raftproof.report.narration.records import Narration
 from raftproof.version import __version__
 
 SCHEMA = "raftproof/1"
-
-
-EXPLORATION_FIELDS: tuple[str, ...] = (
-    "complete", "limit", "bounds", "mode", "symmetry", "loses_messages", "states", "transitions", "depth",
-    "local_states", "local_transitions", "local_tuples", "peak_memory", "stuck", "warning",
-)  # fmt: skip
-SIMULATION_FIELDS: tuple[str, ...] = (
-    "limit", "bounds", "seed", "steps_per_walk", "walks", "ended_early", "steps", "changes", "peak_memory", "walk",
-    "walk_seed", "found_after",
-)  # fmt: skip
 
 
 def result_document(
@@ -28,30 +21,67 @@ def result_document(
 ) -> dict[str, Any]:
     """Return the result of an exploration or a simulation as plain JSON values.
 
-    `counterexample` replaces the generic form of the counterexample, for models that can read their inputs back.
+    Args:
+        result: The result of `check` or `simulate`.
+        labels: How to show the values of the model.
+        counterexample: Replaces the generic form of the counterexample, for models that can read their inputs back.
     """
-    kind, fields = "check", EXPLORATION_FIELDS
-    more: dict[str, Any]
-    if isinstance(result, Simulation):
-        kind, fields = "simulation", SIMULATION_FIELDS
-        figures = {name: figure._asdict() for name, figure in result.figures.items()}
-        more = {"exhaustive": False, "steps_per_second": round(result.steps_per_second), "figures": figures}
-    else:
-        more = {"cells": result.partitions}  # the key is older than the name "partition"
-        if result.unused is not None:
-            more["unused"] = [asdict(each) for each in result.unused]
-    if counterexample is None and result.counterexample is not None:
-        counterexample = counterexample_document(result.counterexample, labels)
+    found = result.counterexample
+    if counterexample is None and found is not None:
+        counterexample = counterexample_document(found, narration_of(result, found, labels))
     return {
         "schema": SCHEMA,
-        "kind": kind,
+        "kind": "simulation" if isinstance(result, Simulation) else "check",
         "version": __version__,
         "verdict": result.verdict,
         "seconds": round(result.seconds, 3),
-        **{name: getattr(result, name) for name in fields},
-        **more,
+        **(_simulation_fields(result) if isinstance(result, Simulation) else _exploration_fields(result)),
         "counterexample": counterexample,
         "properties": [property_document(each) for each in result.properties],
+    }
+
+
+def _exploration_fields(result: Result) -> dict[str, Any]:
+    fields: dict[str, Any] = {
+        "complete": result.complete,
+        "limit": result.limit,
+        "bounds": result.bounds,
+        "mode": result.mode,
+        "symmetry": result.symmetry,
+        "loses_messages": result.loses_messages,
+        "states": result.states,
+        "transitions": result.transitions,
+        "depth": result.depth,
+        "local_states": result.local_states,
+        "local_transitions": result.local_transitions,
+        "local_tuples": result.local_tuples,
+        "peak_memory": result.peak_memory,
+        "stuck": result.stuck,
+        "warning": result.warning,
+        "cells": result.partitions,  # the key is older than the name "partition"
+    }
+    if result.unused is not None:
+        fields["unused"] = [asdict(each) for each in result.unused]
+    return fields
+
+
+def _simulation_fields(result: Simulation) -> dict[str, Any]:
+    return {
+        "limit": result.limit,
+        "bounds": result.bounds,
+        "seed": result.seed,
+        "steps_per_walk": result.steps_per_walk,
+        "walks": result.walks,
+        "ended_early": result.ended_early,
+        "steps": result.steps,
+        "changes": result.changes,
+        "peak_memory": result.peak_memory,
+        "walk": result.walk,
+        "walk_seed": result.walk_seed,
+        "found_after": result.found_after,
+        "exhaustive": False,
+        "steps_per_second": round(result.steps_per_second),
+        "figures": {name: figure._asdict() for name, figure in result.figures.items()},
     }
 
 
@@ -63,28 +93,36 @@ def property_document(checked: PropertyResult | SimulatedProperty) -> dict[str, 
     return {**fields, "walks": checked.walks if checked.kind is Kind.SOMETIMES else None}
 
 
-def counterexample_document(found: Counterexample, labels: Labels) -> dict[str, Any]:
-    """Return a counterexample as plain JSON values: each event in words, and its changes."""
+def counterexample_document(found: Counterexample, narration: Narration) -> dict[str, Any]:
+    """Return a counterexample as plain JSON values.
+
+    `explanation` is the property's own; `summary` and `cause` are those that the terminal shows. Of each event, `text`
+    is the exact input, and `sentence` its effect.
+    """
+    events = []
+    for step in narration.steps:
+        name = narration.lanes[step.lane]
+        texts = {"text": f"{name} {step.input}", "sentence": f"{name} {step.text}"}
+        events.append({"pid": step.lane, **texts, "changes": step.changes})
     return {
         "property": found.violated,
         "error": found.error,
         "explanation": found.explanation,
+        "summary": narration.explanation or None,
+        "cause": msgspec.to_builtins(narration.cause),
         "length": found.length,
         **({} if found.loop_start is None else {"loop_start": found.loop_start}),
-        "events": [
-            {"pid": event.pid, "text": event_text(labels, event), "changes": changes(found, number, labels)}
-            for number, event in enumerate(found.events, 1)
-        ],
+        "events": events,
     }
 
 
-def itf_document(found: Counterexample, labels: Labels) -> dict[str, Any]:
+def itf_document(found: Counterexample, narration: Narration) -> dict[str, Any]:
     """Return the states of a counterexample as an ITF trace.
 
     The variables are `processes` (a map from pid to state), `network`, `ghost` and `event` (in words, the event that
     led to the state). A step that raised has no state of its own.
     """
-    reached = ["initial state", *(event_text(labels, event) for event in found.events)]
+    reached = ["initial state", *(f"{narration.lanes[step.lane]} {step.input}" for step in narration.steps)]
     return {
         "#meta": {
             "format": "ITF",

@@ -1,16 +1,20 @@
 """Compares the table of failures with the specification; reports as text and JSON."""
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
+from raftproof.engine import Counterexample
 from raftproof.raft.bounds import counted
 from raftproof.raft.fault_tolerance import FAILED, MORE_TERMS, Cell, Example, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
-from raftproof.report import event_lines
 from raftproof.report.document import counterexample_document
+from raftproof.report.narration.behaviour import Behaviour
+from raftproof.report.narration.narrator import Narrator
+from raftproof.report.narration.records import Narration
+from raftproof.report.steps_text import step_lines
 from raftproof.verdict import Verdict
 from raftspec.quorum import fault_tolerance
 
@@ -27,14 +31,22 @@ def is_expected(row: FailureRow, cell: Cell) -> bool:
     return row.bounds.changes > 0 or cell.failures <= fault_tolerance(row.bounds.servers)
 
 
-def wrong_cells(table: FailureTable) -> list[tuple[FailureRow, Cell, Example]]:
-    """Return the cells that contradict the specification, each with a situation that does."""
-    return [
-        (row, cell, example)
-        for row in table.rows
-        for cell in row.cells
-        if (example := cell.impossible_example if is_expected(row, cell) else cell.possible_example)
-    ]
+class WrongCell(NamedTuple):
+    """A cell that contradicts the specification, and a situation that shows it."""
+
+    row: FailureRow
+    cell: Cell
+    example: Example
+
+
+def wrong_cells(table: FailureTable) -> list[WrongCell]:
+    wrong = []
+    for row in table.rows:
+        for cell in row.cells:
+            example = cell.impossible_example if is_expected(row, cell) else cell.possible_example
+            if example:
+                wrong.append(WrongCell(row, cell, example))
+    return wrong
 
 
 def verdict_of(table: FailureTable) -> Verdict:
@@ -75,7 +87,12 @@ def example_lines(row: FailureRow, cell: Cell, example: Example) -> Iterator[str
         yield "No behaviour of these servers commits a new write."
     else:
         yield "How they commit a new write:"
-        yield from event_lines(example.continuation, LABELS)
+        yield from step_lines(narrated(example.continuation))
+
+
+def narrated(continuation: Counterexample) -> Narration:
+    """Narrate the steps of the survivors. The narrator of Raft does not know failed servers."""
+    return Narrator(labels=LABELS).behaviour(Behaviour.of(continuation))
 
 
 def survivors(example: Example) -> list[str]:
@@ -128,4 +145,5 @@ def cell_document(row: FailureRow, cell: Cell) -> dict[str, Any]:
 
 def example_document(example: Example) -> dict[str, Any]:
     found = example.continuation
-    return {"survivors": survivors(example), "events": found and counterexample_document(found, LABELS)["events"]}
+    events = None if found is None else counterexample_document(found, narrated(found))["events"]
+    return {"survivors": survivors(example), "events": events}

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 
 from raftproof.engine import Event, GlobalState
 from raftproof.model import Network
-from raftproof.report.labels import Labels, event_text
+from raftproof.report.labels import Labels, event_text, printable
 from raftproof.report.text import counted
 
 if TYPE_CHECKING:
@@ -28,7 +28,7 @@ def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDi
     for node, known in graph.nodes(data=True):
         state: GlobalState = known["state"]
         texts = {f"process_{pid}": printable(labels.state(local)) for pid, local in enumerate(state.processes)}
-        texts["network"] = "; ".join(under_way(graph, state, labels)) or "nothing"
+        texts["network"] = "; ".join(messages_in_flight(graph, state, labels)) or "nothing"
         if state.ghost is not None:
             texts["ghost"] = printable(labels.value(state.ghost))
         if known["violates"]:
@@ -42,13 +42,13 @@ def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDi
     return plain
 
 
-def under_way(graph: "nx.MultiDiGraph[int]", state: GlobalState, labels: Labels) -> list[str]:
+def messages_in_flight(graph: "nx.MultiDiGraph[int]", state: GlobalState, labels: Labels) -> list[str]:
     """Return the messages in flight as texts, one per message or per queue."""
     network = Network(graph.graph["network"])
     texts = []
     for item in state.network:
         if network is Network.DUPLICATING:
-            (to, sender, message), many = item, 1
+            to, sender, message = item
             shown = labels.value(message)
         elif network is Network.UNORDERED:
             (to, sender, message), many = item
@@ -83,8 +83,12 @@ def _statements(graph: "nx.MultiDiGraph[int]", labels: Labels) -> Iterator[str]:
     yield f"graph [label={quoted([size])}]"
     yield "node [shape=box]"
     for node, known in graph.nodes(data=True):
-        looks = [INITIAL] * known["initial"] + [VIOLATING] * bool(known["violates"])
-        yield f"{node} [{', '.join([f'label={quoted(_lines(graph, node, labels), left=True)}', *looks])}]"
+        attributes = [f"label={quoted(_lines(graph, node, labels), left=True)}"]
+        if known["initial"]:
+            attributes.append(INITIAL)
+        if known["violates"]:
+            attributes.append(VIOLATING)
+        yield f"{node} [{', '.join(attributes)}]"
     event: Event
     for source, target, event in graph.edges(data="event"):
         yield f"{source} -> {target} [label={quoted([event_text(labels, event)])}]"
@@ -96,7 +100,7 @@ def _lines(graph: "nx.MultiDiGraph[int]", node: int, labels: Labels) -> Iterator
     yield f"{node}" + (f" violates {'; '.join(known['violates'])}" if known["violates"] else "")
     for pid, local in enumerate(state.processes):
         yield f"{labels.process(pid)}: {labels.state(local)}"
-    yield from under_way(graph, state, labels)
+    yield from messages_in_flight(graph, state, labels)
     if state.ghost is not None:
         yield labels.value(state.ghost)
 
@@ -105,8 +109,3 @@ def quoted(lines: Iterable[str], left: bool = False) -> str:
     """Return lines as one DOT string, escaping backslashes and XML entities."""
     escaped = (printable(line).replace("&", "&amp;").replace("\\", "\\\\").replace('"', '\\"') for line in lines)
     return '"' + "".join(f"{line}\\l" if left else line for line in escaped) + '"'
-
-
-def printable(text: str) -> str:
-    """Return text with escapes for unprintable characters, some of which XML does not allow."""
-    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)

@@ -1,4 +1,7 @@
-"""Shows the values of a model as text. A model may provide its own labels."""
+"""The exact notation of a model's values: processes, states, inputs and messages. A model may provide its own labels.
+
+Labels show one value at a time. `narration` builds the account of a whole behaviour from them.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from enum import Enum
@@ -49,12 +52,21 @@ class PlainLabels(Labels):
     """Labels for any model."""
 
 
-def event_text(labels: Labels, event: Event) -> str:
-    """Return one event as a sentence without a full stop."""
+def input_text(labels: Labels, event: Event) -> str:
+    """Return an event as the rest of a sentence that begins with its process."""
     if event.lost and isinstance(event.input, Deliver):
-        sender = labels.process(event.input.sender)
-        return f"{labels.process(event.pid)} never gets {labels.value(event.input.message)} from {sender}: it is lost"
-    return f"{labels.process(event.pid)} {labels.input(event.input)}"
+        return f"never gets {labels.value(event.input.message)} from {labels.process(event.input.sender)}: it is lost"
+    return labels.input(event.input)
+
+
+def event_text(labels: Labels, event: Event) -> str:
+    """Return an event as a sentence without a full stop."""
+    return f"{labels.process(event.pid)} {input_text(labels, event)}"
+
+
+def printable(text: str) -> str:
+    """Return text with escapes for unprintable characters, some of which XML does not allow."""
+    return "".join(c if c.isprintable() else c.encode("unicode_escape").decode() for c in text)
 
 
 def fields_of(value: Any) -> dict[str, Any] | None:
@@ -85,7 +97,8 @@ def differences(before: Any, after: Any, path: str = "") -> Iterator[tuple[str, 
         for key in {**before, **after}:
             yield from differences(before.get(key, ABSENT), after.get(key, ABSENT), f"{path or 'state'}[{key!r}]")
         return
-    old, new = fields_of(before), fields_of(after)
+    old = fields_of(before)
+    new = fields_of(after)
     if old is None or new is None or type(before) is not type(after):
         yield path or "state", before, after
         return

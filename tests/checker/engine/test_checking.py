@@ -22,8 +22,9 @@ from raftproof import (
 )
 from raftproof.budget import Progress, peak_memory
 from raftproof.errors import ModelError, UsageError
-from raftproof.report import PlainLabels, counterexample_text
 from raftproof.report.document import counterexample_document
+from raftproof.report.narration.narrator import Narrator
+from raftproof.report.steps_text import counterexample_text
 
 MODES = ["reference", "covering"]
 
@@ -105,8 +106,8 @@ def test_a_step_property_may_explain_why_a_step_breaks_it(mode: Any) -> None:
     found = check(counters(), [always("Nothing", lambda state: True), claim], mode=mode).counterexample
     assert found is not None
     assert found.explanation == "1 and then count is 2"
-    assert counterexample_text(found, PlainLabels()).endswith("\nStep 2: 1 and then count is 2")
-    assert counterexample_document(found, PlainLabels())["explanation"] == "1 and then count is 2"
+    assert counterexample_text(found, Narrator().counterexample(found)).endswith("\nStep 2: 1 and then count is 2")
+    assert counterexample_document(found, Narrator().counterexample(found))["explanation"] == "1 and then count is 2"
     walked = simulate(counters(), [claim], seed=1, steps=20, walks=1).counterexample
     assert walked is not None
     assert walked.explanation == "1 and then count is 2"

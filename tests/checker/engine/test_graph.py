@@ -41,7 +41,7 @@ from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
 from raftproof.report import PlainLabels, dot, graphml, labelled_graph
-from raftproof.report.graph import under_way
+from raftproof.report.graph import messages_in_flight
 from tests.conftest import cases
 from tests.support.models import tables
 from tests.support.models.token_ring import PROPERTIES, token_ring
@@ -426,7 +426,7 @@ def test_what_violates_and_the_ghost_are_attributes() -> None:
 )
 def test_messages_under_way_in_words(network: Network, contents: set[Any], texts: list[str]) -> None:
     graph = nx.MultiDiGraph(network=network.value)
-    assert under_way(graph, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
+    assert messages_in_flight(graph, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
 
 
 def test_different_servers_have_different_texts() -> None:

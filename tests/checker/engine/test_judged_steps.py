@@ -29,7 +29,7 @@ from raftproof.errors import ModelError
 from raftproof.model.clients import RecordCalls
 from raftproof.raft import Bounds, raft_system
 from raftproof.report.web.goals import find
-from raftproof.report.web.narrator import Narrator
+from raftproof.report.web.system_explorer import Explorer
 from tests.support.models.small import Observer, Rules, every_engine, every_mode, is_violated, run
 
 MOVER = Rules(0, {0: {"go": Step(1)}})
@@ -52,12 +52,12 @@ def test_a_plain_initial_state_is_not_a_step(engine: str) -> None:
 
 
 def test_the_page_shows_a_violation_at_the_start() -> None:
-    assert "The initial state breaks No secret" in Narrator(System([TALKER]), [NO_SECRET]).page("").paragraphs[0]
+    assert "The initial state breaks No secret" in Explorer(System([TALKER]), [NO_SECRET]).page("").paragraphs[0]
 
 
 def test_the_page_does_not_take_messages_in_flight_for_a_start() -> None:
     sender = Rules(0, {0: {"tells": Step(1, (Send(0, "secret"),))}, 1: {"!secret": Step(2)}})
-    narrator = Narrator(System([sender]), [NO_SECRET])
+    narrator = Explorer(System([sender]), [NO_SECRET])
     events = check(System([sender]), [always("Early", lambda state: state < 2)]).counterexample.events
     assert "no way leads there" in find(narrator, narrator.address(events), "No secret is violated").text
 

@@ -138,7 +138,9 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     file = tmp_path / "counterexample.json"
     file.write_bytes(msgspec.json.encode(recorded(found, mutant.bounds, mutant.name, "test")))
     assert main(["replay", str(file)]) == 1
-    assert f"{mutant.violates} is violated after {found.length} step" in capsys.readouterr().out
+    out = capsys.readouterr().out
+    assert f"{mutant.violates} is violated after {found.length} step" in out
+    assert max(map(len, out.replace(str(file), "").splitlines())) <= 100
     again = replay(load(file))
     assert again.violated == mutant.violates
     assert again.found == found

@@ -14,31 +14,34 @@ from raftproof.conformance import judge_trace
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import FormatError, UsageError
 from raftproof.raft import MUTANTS, Bounds
-from raftproof.report.web import goals, recordings
-from raftproof.report.web.narrator import Cursor, Narrator
-from raftproof.report.web.page import html
-from raftproof.report.web.raft import RaftNarrator
+from raftproof.report.narration import recordings
+from raftproof.report.web import goals
+from raftproof.report.web.addresses import Cursor
+from raftproof.report.web.page import Page, html
+from raftproof.report.web.raft_explorer import RaftExplorer
+from raftproof.report.web.system_explorer import Explorer
 from tests.conftest import ROOT
 from tests.support.models import tables
 
 TRACES = ROOT / "tests/data/traces/cases"
 
 
-def random_walk(narrator: Narrator, seed: int, steps: int) -> Cursor:
-    cursor, random = narrator.cursor(""), Random(seed)
+def random_walk(explorer: Explorer, seed: int, steps: int) -> Cursor:
+    cursor, random = explorer.cursor(""), Random(seed)
     for _ in range(steps):
-        if ids := [id for id, option in cursor.options().items() if option.state != cursor.state]:
+        if ids := [id for id, option in cursor.options().items() if option.after != option.before]:
             cursor.take(random.choices(ids, [1 if "i" in id else 6 for id in ids])[0])
     return cursor
 
 
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), st.integers())
 def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, seed: int) -> None:
-    cursor = random_walk(Narrator(system, []), seed, 8)
-    assert Narrator(system, []).cursor(".".join(cursor.ids)).state == cursor.state
-    resumed = Semantics(goals.resumed(system, cursor.state))
-    assert resumed.initial() == cursor.state
-    assert set(resumed.successors(cursor.state)) == set(cursor.options().values())
+    cursor = random_walk(Explorer(system, []), seed, 8)
+    assert Explorer(system, []).cursor(cursor.address).behaviour.state == cursor.behaviour.state
+    resumed = Semantics(goals.resumed(system, cursor.behaviour.state))
+    assert resumed.initial() == cursor.behaviour.state
+    successors = {(each.event, each.step, each.state) for each in resumed.successors(cursor.behaviour.state)}
+    assert successors == {(each.event, each.step, each.after) for each in cursor.options().values()}
 
 
 @pytest.mark.thorough(but=["None", "snapshot-one-too-late"])
@@ -47,10 +50,10 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     counts = dict.fromkeys(["entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):
         bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, torn_steps=seed == 1, pre_vote=seed == 2)
-        narrator = RaftNarrator(bounds, mutant)
-        page = narrator.page(".".join(random_walk(narrator, seed, 70).ids))
-        assert all(step.text for step in page.steps)
-        assert mutant or not any(step.notes for step in (*page.steps, *page.options))
+        explorer = RaftExplorer(bounds, mutant)
+        page = explorer.page(random_walk(explorer, seed, 70).address)
+        assert all(step.text for step in page.narration.steps)
+        assert mutant or not any(step.notes for step in (*page.narration.steps, *page.options.values()))
 
 
 @pytest.mark.parametrize(
@@ -65,7 +68,7 @@ def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     ],
 )
 def test_conditions(condition: str, answer: str) -> None:
-    assert answer in goals.find(RaftNarrator(Bounds(servers=2, terms=1)), "", condition).text
+    assert answer in goals.find(RaftExplorer(Bounds(servers=2, terms=1)), "", condition).text
 
 
 @pytest.mark.parametrize(
@@ -73,32 +76,32 @@ def test_conditions(condition: str, answer: str) -> None:
 )
 def test_a_typing_error_is_not_answered_with_no(condition: str) -> None:
     with pytest.raises(UsageError, match="expected"):
-        goals.find(RaftNarrator(Bounds()), "", condition)
+        goals.find(RaftExplorer(Bounds()), "", condition)
 
 
 def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
-    narrator = Narrator(lease_lock.lease_lock(), [])
+    explorer = Explorer(lease_lock.lease_lock(), [])
     for condition in ("p0.is_held == True", "p1.value > 0.5", "p1.value == 2.0", "p2.state == written"):
-        assert goals.find(narrator, "", condition).address
+        assert goals.find(explorer, "", condition).address
     for condition in ("p0.is_held == true", "p0.token == p1.token + 1", "p0.tokn == 1", "p2.state > 1"):
         with pytest.raises(UsageError, match="expected"):
-            goals.find(narrator, "", condition)
-    assert "p2.state can be 'reading', 'refused'" in goals.find(narrator, "", "p2.state == writen").text
+            goals.find(explorer, "", condition)
+    assert "p2.state can be 'reading', 'refused'" in goals.find(explorer, "", "p2.state == writen").text
 
 
 def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
-    narrator, condition = RaftNarrator(Bounds(servers=2, terms=1, crashes=1)), "A server restarts after a vote"
-    assert "already" in goals.find(narrator, goals.find(narrator, "", condition).address, condition).text
+    explorer, condition = RaftExplorer(Bounds(servers=2, terms=1, crashes=1)), "A server restarts after a vote"
+    assert "already" in goals.find(explorer, goals.find(explorer, "", condition).address, condition).text
 
 
 def test_a_search_says_what_its_limits_leave_open(monkeypatch: pytest.MonkeyPatch) -> None:
-    narrator = RaftNarrator(Bounds(servers=2, terms=1))
+    explorer = RaftExplorer(Bounds(servers=2, terms=1))
     monkeypatch.setattr(goals, "QUICK_STATES", 1)
-    assert "a shortest way" in goals.find(narrator, "", "s0 commits entry 1").text
+    assert "a shortest way" in goals.find(explorer, "", "s0 commits entry 1").text
     monkeypatch.setattr(goals, "MAX_SHORTEST_STATES", 1)
-    assert "there may be a shorter one" in goals.find(narrator, "", "s0 commits entry 1").text
+    assert "there may be a shorter one" in goals.find(explorer, "", "s0 commits entry 1").text
     monkeypatch.setattr(goals, "MAX_STATES", 1)
-    assert "not decided" in goals.find(narrator, "", "two leaders").text
+    assert "not decided" in goals.find(explorer, "", "two leaders").text
 
 
 def test_a_report_of_a_lasso_with_own_drawing() -> None:
@@ -117,10 +120,12 @@ def test_every_trace_ends_at_the_step_that_the_judge_names(monkeypatch: pytest.M
             judgement = judge_trace(path, format)
         except FormatError:
             continue
-        page = recordings.trace_page(path, format)
+        narration = recordings.narrate_trace(path, format)
         rejection = judgement.rejection
-        assert (f"Step {judgement.checked + 1} breaks {rejection.rule}" if rejection else "The trace") in html(page)
-        assert page.skipped + len(page.steps) == judgement.checked + bool(rejection)
+        assert (f"Step {judgement.checked + 1} breaks {rejection.rule}" if rejection else "The trace") in html(
+            Page(narration)
+        )
+        assert narration.skipped + len(narration.steps) == judgement.checked + bool(rejection)
 
 
 @pytest.mark.parametrize(

@@ -14,7 +14,7 @@ from raftproof.raft import Bounds
 from raftproof.raft.rules import variant_name
 from raftproof.report.commands.explorer import cluster_page, counterexample_page, kind_of, recording_page
 from raftproof.report.web.page import html
-from raftproof.report.web.raft import RaftNarrator
+from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.server import serve
 
 DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
@@ -54,7 +54,7 @@ def explorer(
     bounds = parse_bounds(bound_options)
     is_live = html_file is None
     if file is None:
-        shown = cluster_page(RaftNarrator(bounds, variant_name(mutant, rules)), at, is_live)
+        shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules)), at, is_live)
     else:
         kind = kind_of(file)
         # A counterexample takes --rules, because a file alone must never cause the import of a module.
@@ -66,7 +66,7 @@ def explorer(
             shown = recording_page(file, kind, at)
     if html_file:
         write_file(html_file, html(shown.page))
-        typer.echo(f"{html_file}: {shown.page.title}")
+        typer.echo(f"{html_file}: {shown.page.narration.title}")
     else:
-        serve(shown.page, shown.narrator, port, browser)
+        serve(shown.page, shown.explorer, port, browser)
     return SUCCESS

@@ -25,8 +25,8 @@ from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.judgement import Judgement
 from raftproof.raft.rules import code_of, variant_name, variant_options
-from raftproof.report.web.page import html
-from raftproof.report.web.recordings import schedule_page
+from raftproof.report.narration.recordings import narrate_schedule
+from raftproof.report.web.page import Page, html
 from raftproof.tasks import tasks_on
 
 REFERENCE_ADAPTER = "raftproof.conformance.lockstep.reference_adapter"
@@ -123,7 +123,7 @@ def lockstep(
     )
     judgement = judge_with_progress(judge, o.seed_or_random(seed), seeds, ray, rules, save)
     if save and save.is_file() and "saved" in judgement.details:
-        write_file(Path(f"{save}.html"), html(schedule_page(read_schedule(save))))
+        write_file(Path(f"{save}.html"), html(Page(narrate_schedule(read_schedule(save)))))
     return print_judgement(judgement, json)
 
 

@@ -35,7 +35,8 @@ def mutants(
 
     A mutant is Raft with one changed rule. Each harmful mutant must violate the property that its row names. The
     specification must refuse one of its actions, or the table says why it cannot. The harmless mutants must pass. With
-    --rules, each mutant changes your rules instead of the original ones.
+    --rules, each mutant changes your rules instead of the original ones. For one mutant alone, the counterexample is
+    printed too.
 
     Exit codes:
       0  every row is as expected

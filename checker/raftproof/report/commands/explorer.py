@@ -12,9 +12,9 @@ from raftproof.files import read_file
 from raftproof.lines import open_lines
 from raftproof.raft import Bounds
 from raftproof.report import counterexample_file
+from raftproof.report.narration.recordings import narrate_schedule, narrate_trace
 from raftproof.report.web.page import Page
-from raftproof.report.web.raft import RaftNarrator
-from raftproof.report.web.recordings import schedule_page, trace_page
+from raftproof.report.web.raft_explorer import RaftExplorer
 
 FileKind = Literal["counterexample", "schedule", "trace", "etcd trace"]
 
@@ -31,22 +31,22 @@ class ExplorerPage(NamedTuple):
     """The first page of the explorer."""
 
     page: Page
-    narrator: RaftNarrator | None
+    explorer: RaftExplorer | None
     """Executes further steps. A recording has none: it can only be read."""
 
 
-def cluster_page(narrator: RaftNarrator, address: str | None, is_live: bool) -> ExplorerPage:
+def cluster_page(explorer: RaftExplorer, address: str | None, is_live: bool) -> ExplorerPage:
     """Return the page of a cluster at an address: a URL of the explorer, or only its part after #."""
     fragment = (address or "").rpartition("#")[2].removeprefix("start")
-    return ExplorerPage(narrator.page(fragment, is_live=is_live), narrator)
+    return ExplorerPage(explorer.page(fragment, is_live=is_live), explorer)
 
 
 def counterexample_page(file: Path, rules: str | None, address: str | None, is_live: bool) -> ExplorerPage:
     """Return the page of a saved counterexample, by default at its last step."""
     saved = counterexample_file.load(file)
     variant = counterexample_file.variant_of(saved, rules)
-    narrator = RaftNarrator(Bounds.from_dict(saved.bounds), variant, saved.property)
-    return cluster_page(narrator, address or narrator.address(counterexample_file.events_of(saved)), is_live)
+    explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
+    return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved)), is_live)
 
 
 def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:
@@ -54,9 +54,9 @@ def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage
     if step is not None and (kind == "schedule" or not re.fullmatch(r"[1-9][0-9]{0,17}", step)):
         raise UsageError(f"invalid --at {step!r}: expected the number of a step in a trace")
     if kind == "schedule":
-        return ExplorerPage(schedule_page(read_schedule(file)), None)
-    page = trace_page(file, "etcd" if kind == "etcd trace" else "raftproof", int(step) if step else None)
-    return ExplorerPage(page, None)
+        return ExplorerPage(Page(narrate_schedule(read_schedule(file))), None)
+    narration = narrate_trace(file, "etcd" if kind == "etcd trace" else "raftproof", int(step) if step else None)
+    return ExplorerPage(Page(narration), None)
 
 
 def kind_of(file: Path) -> FileKind:

@@ -9,7 +9,10 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.mutants import Mutant
 from raftproof.raft.mutants.runner import CheckedMutant
 from raftproof.report.commands.tables import plain_table, table_text
+from raftproof.report.counterexample_file import narrated
 from raftproof.report.document import result_document
+from raftproof.report.steps_text import counterexample_text
+from raftproof.report.wrapping import wrapped
 
 HARMLESS = "nothing: harmless"
 
@@ -29,8 +32,15 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
 
 
 def mutants_text(rows: Sequence[CheckedMutant]) -> str:
-    """Return the table of results, its notes, and a last line with the verdict."""
-    return "\n".join([results_table(rows), *invisible_notes(rows), LEGEND, last_line(rows)])
+    """Return the table of results, its notes, and a last line with the verdict. One mutant alone is explained, too."""
+    lines = [results_table(rows)]
+    for note in (*invisible_notes(rows), LEGEND):
+        lines += wrapped(note)
+    if len(rows) == 1 and rows[0].result.counterexample:
+        mutant = rows[0].mutant
+        found = rows[0].result.counterexample
+        lines += ["", counterexample_text(found, narrated(found, mutant.bounds, mutant.name)), ""]
+    return "\n".join([*lines, *wrapped(last_line(rows))])
 
 
 def results_table(rows: Sequence[CheckedMutant]) -> str:

@@ -1,20 +1,20 @@
 """Behaviours in the browser: the live explorer, and reports in one HTML file.
 
-Python writes all sentences (`page` has the data); the scripts in `static/` only draw.
+Python writes all sentences (`report.narration`) and draws the diagram (`report.drawing`). The scripts in `static/` only
+lay them out, and let the reader move through the steps.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from raftproof.engine import Counterexample
+from raftproof.engine.semantics import Semantics
 from raftproof.model import Property, System
-from raftproof.report.web.narrator import Narrator
-from raftproof.report.web.page import html
+from raftproof.report.narration.narrator import Draw, Narrator
+from raftproof.report.web.page import Page, html
 from raftproof.report.web.server import serve
+from raftproof.report.web.system_explorer import Explorer
 
 __all__ = ["explorer", "html_report"]
-
-Draw = Callable[[Any], str | Mapping[str, Any]]
 
 
 def explorer(
@@ -26,17 +26,57 @@ def explorer(
     port: int = 0,
     browser: bool = True,
 ) -> None:
-    """Let a browser step through a system, from its start or from the end of a counterexample, until Ctrl-C.
+    """Serve a page on 127.0.0.1 on which you choose each step of a system. Return after Ctrl-C.
 
-    `draw` returns the state of a process as a text, or as named values; by default its fields are shown. The page is
-    served on 127.0.0.1; port 0 is any free one. Raises UsageError without the extra `explorer`, or for a busy port.
+    Args:
+        system: The model.
+        properties: Invariants are checked in every step. The page can search for their violations, and for the
+            situations of `sometimes`.
+        counterexample: Begin at its end, instead of at the start.
+        draw: Returns the state of a process as a text, or as named values. By default, its fields are shown.
+        port: The port to listen on; 0 is any free one.
+        browser: Open the page in the default browser.
+
+    Raises:
+        UsageError: The extra `explorer` is not installed, the port is busy, or the counterexample is of another system.
+        ModelError: `draw` raises an exception.
+
+    Example:
+        >>> from raftproof.raft import Bounds, raft_system
+        >>> explorer(raft_system(Bounds()), draw=lambda node: {"term": node.server.current_term})  # doctest: +SKIP
+        The explorer is at http://127.0.0.1:40123/ (Ctrl-C stops it)
     """
-    narrator = Narrator(system, properties, draw)
-    serve(narrator.page(narrator.address(counterexample.events if counterexample else ())), narrator, port, browser)
+    live = Explorer(system, properties, Narrator(properties, draw=draw))
+    address = live.address(counterexample.events) if counterexample else ""
+    serve(live.page(address), live, port, browser)
 
 
 def html_report(
     system: System, properties: Sequence[Property], counterexample: Counterexample, *, draw: Draw | None = None
 ) -> str:
-    """Return a counterexample as an HTML page that needs no server and no network. For `draw`, see `explorer`."""
-    return html(Narrator(system, properties, draw).report(counterexample))
+    """Return a counterexample as a page with a sequence diagram, and the state after each step.
+
+    Args:
+        system: The model that was checked.
+        properties: Each of their invariants is marked at the step that breaks it.
+        counterexample: From the result of `check` or `simulate`.
+        draw: As for `explorer`.
+
+    Returns:
+        The text of an HTML file that needs no server and no network.
+
+    Raises:
+        ModelError: `draw` raises an exception.
+
+    Example:
+        >>> from raftproof import always, check
+        >>> from raftproof.raft import Bounds, raft_system
+        >>> system = raft_system(Bounds(servers=1))
+        >>> properties = [always("No election", lambda node: node.server.current_term == 0)]
+        >>> found = check(system, properties, mode="reference").counterexample
+        >>> "Step 1 breaks No election" in html_report(system, properties, found)
+        True
+    """
+    first_steps = Semantics(system).first_steps
+    narration = Narrator(properties, draw=draw).counterexample(counterexample, first_steps=first_steps)
+    return html(Page(narration))

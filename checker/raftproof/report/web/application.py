@@ -18,8 +18,8 @@ from starlette.routing import Route
 from raftproof.budget import LimitError, Progress
 from raftproof.errors import RaftproofError
 from raftproof.report.web.goals import find
-from raftproof.report.web.narrator import Narrator
 from raftproof.report.web.page import Page, html, to_json
+from raftproof.report.web.system_explorer import Explorer
 
 MAX_REQUEST_BYTES = 10_000
 HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-store"}
@@ -35,9 +35,11 @@ class Question(msgspec.Struct):
 class ExplorerServer(uvicorn.Server):
     """Answers one question at a time, because models need not be thread-safe. A new question stops a search."""
 
-    def __init__(self, page: Page, narrator: Narrator | None) -> None:
-        self._narrator, self._lock = narrator, asyncio.Lock()
-        self._questions, self._progress = 0, ""
+    def __init__(self, page: Page, explorer: Explorer | None) -> None:
+        self._explorer = explorer
+        self._lock = asyncio.Lock()
+        self._questions = 0  # the number of the newest one
+        self._progress = ""
         routes = [
             Route("/", lambda _: HTMLResponse(html(page), headers=HEADERS)),
             Route("/progress", lambda _: PlainTextResponse(self._progress, headers=HEADERS)),
@@ -48,25 +50,26 @@ class ExplorerServer(uvicorn.Server):
         super().__init__(uvicorn.Config(application, log_level="warning", lifespan="off", timeout_graceful_shutdown=5))
 
     async def _ask(self, request: Request) -> Response:
-        if request.headers.get("origin") != f"http://{request.headers['host']}" or self._narrator is None:
+        if request.headers.get("origin") != f"http://{request.headers['host']}" or self._explorer is None:
             return PlainTextResponse("only the explorer's own page may ask", 403)
         if "transfer-encoding" in request.headers or int(request.headers.get("content-length", 0)) > MAX_REQUEST_BYTES:
             return PlainTextResponse(f"expected a request of at most {MAX_REQUEST_BYTES:,} bytes", 413)
         try:
             question = msgspec.json.decode(await request.body(), type=Question)
-            number = self._questions = self._questions + 1
+            self._questions += 1
+            number = self._questions
             async with self._lock:
-                return await asyncio.to_thread(self._answer, self._narrator, question, number)
+                return await asyncio.to_thread(self._answer, self._explorer, question, number)
         except (RaftproofError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return PlainTextResponse(str(error), 400)
 
-    def _answer(self, narrator: Narrator, question: Question, number: int) -> Response:
+    def _answer(self, explorer: Explorer, question: Question, number: int) -> Response:
         def on_progress(progress: Progress) -> None:
             if self.should_exit or number != self._questions:
                 raise LimitError("stopped")
             self._progress = progress.note or f"{progress.states:,} states, {progress.depth} steps deep"
 
         if question.condition is None:
-            return Response(to_json(narrator.page(question.address)), media_type="application/json")
+            return Response(to_json(explorer.page(question.address)), media_type="application/json")
         self._progress = ""
-        return JSONResponse(find(narrator, question.address, question.condition, on_progress)._asdict())
+        return JSONResponse(find(explorer, question.address, question.condition, on_progress)._asdict())

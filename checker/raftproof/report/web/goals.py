@@ -16,16 +16,30 @@ from raftproof.errors import UsageError
 from raftproof.model import START, Network, NoticingScenario, Property, Scenario, Send, Step, System, Value, always
 from raftproof.model.networks import in_flight
 from raftproof.model.system import is_hashable, noticing
+from raftproof.report.narration.narrator import arguments_after, note_if_false
 from raftproof.report.text import counted
-from raftproof.report.web.narrator import Narrator
+from raftproof.report.web.system_explorer import Explorer
 
-QUICK_STATES, MAX_SHORTEST_STATES, MAX_STATES, MAX_MEMORY_BYTES = 50_000, 2_000_000, 10_000_000, 4 * 2**30
-"""Limits of the first exact search, of the one that shortens a way of covering mode, and of any search."""
+QUICK_STATES = 50_000
+"""The limit of the first exact search."""
 
+MAX_SHORTEST_STATES = 2_000_000
+"""The limit of the exact search that shortens a way of covering mode."""
+
+MAX_STATES = 10_000_000
+MAX_MEMORY_BYTES = 4 * 2**30
 MAX_LISTED_VALUES = 8
 
-OPERATORS = {"==": operator.eq, "!=": operator.ne, "<=": operator.le, ">=": operator.ge, "<": operator.lt,
-             ">": operator.gt, "=": operator.eq}  # fmt: skip
+# Longer signs come first, because the regular expression takes the first that matches.
+OPERATORS = {
+    "==": operator.eq,
+    "!=": operator.ne,
+    "<=": operator.le,
+    ">=": operator.ge,
+    "<": operator.lt,
+    ">": operator.gt,
+    "=": operator.eq,
+}
 COMPARISON = re.compile(rf"(\w+\.\w+) ?({'|'.join(OPERATORS)}) ?([^=<>]+)")
 
 Views = tuple[tuple[tuple[str, Any], ...], ...]
@@ -39,35 +53,50 @@ class Way(NamedTuple):
     address: str | None = None
 
 
-def find(narrator: Narrator, address: str, text: str, progress: Callable[[Progress], None] | None = None) -> Way:
-    """Search from the end of a behaviour. Raises UsageError for an invalid condition."""
-    condition, cursor = Condition(narrator, " ".join(text.split())), narrator.cursor(address)
-    name, claim = f"“{condition.name}”", condition.claim
-    if cursor.has_raised:
+class Field(NamedTuple):
+    """A named value of a process."""
+
+    pid: int
+    name: str
+
+
+def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progress], None] | None = None) -> Way:
+    """Search from the end of a behaviour. Raises UsageError for an invalid condition.
+
+    A way to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
+    """
+    condition = Condition(explorer, " ".join(text.split()))
+    behaviour = explorer.cursor(address).behaviour
+    name = f"“{condition.name}”"
+    never = condition.never
+    if behaviour.has_raised:
         return Way("Nothing can happen after an exception.")
-    if claim.over == "step" and cursor.last_step and not claim.predicate(*cursor.last_step):
-        return Way(f"{name}: true of the last step already.")
-    if claim.over == "step":  # a resumed system starts by sending the messages in flight, which is not a real step
-        is_false = claim.judge
-        claim = replace(claim, judge=lambda before, input, step: input is START or is_false(before, input, step))
-    result = search(resumed(narrator.semantics.system, cursor.state), claim, progress)
-    if found := result.counterexample:
+    if never.over == "step":
+        if behaviour.transitions and note_if_false(never, arguments_after(never, behaviour.transitions[-1])):
+            return Way(f"{name}: true of the last step already.")
+        # A resumed system starts by sending the messages in flight, which is not a real step.
+        is_false = never.judge
+        never = replace(never, judge=lambda before, input, step: input is START or is_false(before, input, step))
+    result = search(resumed(explorer.semantics.system, behaviour.state), never, progress)
+    found = result.counterexample
+    if found:
         steps = counted(found.length, "step")
-        way = (
-            f"a shortest way has {steps}"
-            if result.mode == "exact"
-            else f"a way has {steps}; there may be a shorter one"
-        )
-        return Way(f"{name}: {way if found.length else 'true here already'}.", narrator.address(found.events, address))
+        if not found.length:
+            way = "true here already"
+        elif result.mode == "exact":
+            way = f"a shortest way has {steps}"
+        else:
+            way = f"a way has {steps}; there may be a shorter one"
+        return Way(f"{name}: {way}.", explorer.address(found.events, address))
     if result.complete:
-        remarks = "".join(part.remark() for case in condition.cases for part in case)
+        remarks = "".join(part.remark() for part in condition.comparisons)
         return Way(f"{name}: no way leads there from here, within the bounds.{remarks}")
     return Way(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
 
 
-def search(system: System, claim: Property, progress: Callable[[Progress], None] | None) -> Result:
+def search(system: System, never: Property, progress: Callable[[Progress], None] | None) -> Result:
     """Use exact mode for a shortest way, and covering mode to find out fast whether there is any."""
-    run = partial(check, system, [claim], max_memory=MAX_MEMORY_BYTES, progress=progress)
+    run = partial(check, system, [never], max_memory=MAX_MEMORY_BYTES, progress=progress)
     if system.network is not Network.DUPLICATING:
         return run(mode="exact", max_states=MAX_STATES)
     result = run(mode="exact", max_states=QUICK_STATES)
@@ -79,64 +108,69 @@ def search(system: System, claim: Property, progress: Callable[[Progress], None]
 
 
 class Condition:
-    """A named condition, or `cases` of comparisons that must all hold. `claim` says that it is never true."""
+    """A named condition, or comparisons joined by "and" and "or". `never` is the invariant that it is never true."""
 
-    def __init__(self, narrator: Narrator, text: str) -> None:
-        self._narrator = narrator
-        self.cases: list[list[Comparison]] = []
-        for self.name, self.claim in narrator.goals().items():
-            if self.name.lower() == narrator.comparison(text).lower():
+    def __init__(self, explorer: Explorer, text: str) -> None:
+        self._narrator = explorer.narrator
+        self._cases: list[list[Comparison]] = []  # the condition is true if all comparisons of one case are
+        self.comparisons: list[Comparison] = []
+        for name, never in explorer.goals().items():
+            if name.lower() == explorer.comparison(text).lower():
+                self.name = name
+                self.never = never
                 return
-        self.cases = [[Comparison(narrator, part) for part in case.split(" and ")] for case in text.split(" or ")]
-        self.name, self.claim = (
-            text,
-            always("Goal", self._is_false, "cluster", view=self._view, ghost_view=lambda _: None),
-        )
+        for case in text.split(" or "):
+            self._cases.append([Comparison(explorer, part) for part in case.split(" and ")])
+            self.comparisons += self._cases[-1]
+        self._wanted = {field.name for part in self.comparisons for field in part.fields.values()}
+        self.name = text
+        self.never = always("Goal", self._is_false, "cluster", view=self._view, ghost_view=lambda _: None)
 
     def _view(self, state: Any) -> tuple[tuple[str, Any], ...]:
         """Return the values that the comparisons read. Those without a literal in Python count by their texts."""
-        wanted = {field for case in self.cases for part in case for _, field in part.fields.values()}
-        values = ((re.sub(r"\W", "_", name), value) for name, value in self._narrator.values(state).items())
-        return tuple(
-            (
-                name,
-                v
-                if isinstance(v, int | float | bytes | tuple | frozenset | None) and is_hashable(v)
-                else self._narrator.text(v),
-            )
-            for name, v in values
-            if name in wanted
-        )
+        view = []
+        for title, value in self._narrator.values(state).items():
+            name = re.sub(r"\W", "_", title)
+            if name in self._wanted:
+                has_literal = isinstance(value, int | float | bytes | tuple | frozenset | None) and is_hashable(value)
+                view.append((name, value if has_literal else self._narrator.text(value)))
+        return tuple(view)
 
     def _is_false(self, views: Views, _: None) -> bool:
-        return not any(map(all, [[part.holds(views) for part in case] for case in self.cases]))
+        # No short circuit: every comparison must see every state, for its `remark`.
+        holds = {part: part.holds(views) for part in self.comparisons}
+        return not any(all(holds[part] for part in case) for case in self._cases)
 
 
 class Comparison:
     """A value of a process, compared with another one, with a literal of Python, or with a word. Raises UsageError."""
 
-    def __init__(self, narrator: Narrator, phrase: str) -> None:
-        found = COMPARISON.fullmatch(narrator.comparison(phrase))
-        if not found or found[1].partition(".")[0] not in narrator.names:
+    def __init__(self, explorer: Explorer, phrase: str) -> None:
+        found = COMPARISON.fullmatch(explorer.comparison(phrase))
+        if not found or found[1].partition(".")[0] not in explorer.names:
             raise UsageError(
                 f"invalid condition {phrase!r}: expected one from the list alone, or comparisons such as "
-                f"{narrator.names[-1]}.FIELD == VALUE, joined by 'and' and 'or'"
+                f"{explorer.names[-1]}.FIELD == VALUE, joined by 'and' and 'or'"
             )
         self._left, self._sign, self._right = found.groups()
-        sides = (re.fullmatch(r"(\w+)\.(\w+)", side) for side in (self._left, self._right))
-        self.fields = {s[0]: (narrator.names.index(s[1]), s[2]) for s in sides if s and s[1] in narrator.names}
+        self.fields: dict[str, Field] = {}  # by the text of each side that is a field
+        for side in (self._left, self._right):
+            match = re.fullmatch(r"(?P<process>\w+)\.(?P<name>\w+)", side)
+            if match and match["process"] in explorer.names:
+                self.fields[side] = Field(explorer.names.index(match["process"]), match["name"])
         self._constant: Any = None if self._right in self.fields else constant_of(self._right)
         self._seen: set[str] = set()
         self._was_comparable = False
-        for _, field in self.fields.values():
-            narrator.check_value(field, self._constant)
+        for field in self.fields.values():
+            explorer.check_value(field.name, self._constant)
 
     def holds(self, views: Views) -> bool:
         try:
-            values = {side: dict(views[pid])[field] for side, (pid, field) in self.fields.items()}
+            values = {side: dict(views[field.pid])[field.name] for side, field in self.fields.items()}
         except KeyError:  # other states may have the field
             return False
-        one, other = values[self._left], values.get(self._right, self._constant)
+        one = values[self._left]
+        other = values.get(self._right, self._constant)
         if len(self._seen) <= MAX_LISTED_VALUES:
             self._seen.add(repr(one))
         kinds = (int | float, str, bytes, tuple, frozenset)
@@ -184,7 +218,8 @@ class ResumedScenario(NoticingScenario):
     """A scenario that continues with a ghost. It has already seen the messages of the start."""
 
     def __init__(self, inner: Scenario, ghost: Value) -> None:
-        self._inner, self.initial = noticing(inner), ghost
+        self._inner = noticing(inner)
+        self.initial = ghost
 
     def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
         return None if input is START else self._inner.notice(pid, before, input, step)

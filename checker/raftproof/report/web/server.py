@@ -5,12 +5,12 @@ from contextlib import suppress
 from threading import Thread
 
 from raftproof.errors import UsageError, missing_extra
-from raftproof.report.web.narrator import Narrator
 from raftproof.report.web.page import Page
+from raftproof.report.web.system_explorer import Explorer
 
 
-def serve(page: Page, narrator: Narrator | None, port: int, browser: bool) -> None:
-    """Serve a page until Ctrl-C; a live one needs its narrator. Raises UsageError if that is not possible."""
+def serve(page: Page, explorer: Explorer | None, port: int, browser: bool) -> None:
+    """Serve a page until Ctrl-C; a live one needs its explorer. Raises UsageError if that is not possible."""
     try:
         from raftproof.report.web.application import ExplorerServer
     except ModuleNotFoundError as error:
@@ -26,4 +26,4 @@ def serve(page: Page, narrator: Narrator | None, port: int, browser: bool) -> No
             import webbrowser  # slow to import
 
             Thread(target=webbrowser.open, args=[url], daemon=True).start()
-        ExplorerServer(page, narrator).run([listener])
+        ExplorerServer(page, explorer).run([listener])

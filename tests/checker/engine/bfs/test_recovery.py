@@ -10,7 +10,8 @@ from hypothesis import strategies as st
 from raftproof import Deliver, Network, Property, Send, Step, System, check, recoverable
 from raftproof.engine import GlobalState, Mode
 from raftproof.engine.semantics import Semantics
-from raftproof.report import PlainLabels, counterexample_text
+from raftproof.report.narration.narrator import Narrator
+from raftproof.report.steps_text import counterexample_text
 from raftproof.report.text import result_text
 from tests.conftest import cases
 from tests.support.models import tables
@@ -43,7 +44,7 @@ def test_a_message_that_may_still_arrive_is_no_recovery(mode: Mode) -> None:
     found = check(System([Caller(False)] * 2), [REACHED], mode=mode).counterexample
     assert found is not None
     assert found.states[-1].processes == ("called", "waiting")
-    text = counterexample_text(found, PlainLabels())
+    text = counterexample_text(found, Narrator().counterexample(found))
     assert text.endswith("Step 1: if all messages are lost now, the goal can never be reached again")
 
 

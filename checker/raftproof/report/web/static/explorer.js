@@ -1,26 +1,27 @@
 // The live explorer. The address is the behaviour; the server executes it, and lists the possible next steps.
-import { Diagram, byId, el, fill, onKeys, onNewWidth } from "./diagram.js";
+import { byId, el, fill, onKeys } from "./elements.js";
 import { showPosition, showState } from "./panel.js";
+import { possibleDrawing, possibleRow, showSteps } from "./steps.js";
 
 /** @type {Page} */
 let page = JSON.parse(byId("data").textContent ?? "");
 /** The longest behaviour of each branch that was visited, the latest first.
- * @type {PageStep[][]} */
+ * @type {NarratedStep[][]} */
 let branches = [];
 let showsMinor = false;
 let questions = 0;
 let answeredAt = ""; // the address to which the answer of the last search belongs
 
-/** @param {PageStep[]} steps */
+/** @param {NarratedStep[]} steps */
 const addressOf = (steps) => steps.map((step) => step.id).join(".");
 
-/** @param {PageStep[]} steps */
+/** @param {NarratedStep[]} steps */
 const linkTo = (steps) => `#${addressOf(steps) || "start"}`;
 
-/** @param {PageStep[]} steps @param {PageStep[]} longer */
+/** @param {NarratedStep[]} steps @param {NarratedStep[]} longer */
 const isPrefix = (steps, longer) => steps.every((step, index) => step.id === longer[index]?.id);
 
-/** @param {PageStep[]} steps */
+/** @param {NarratedStep[]} steps */
 function go(steps) {
   location.hash = linkTo(steps);
 }
@@ -67,20 +68,19 @@ function draw() {
   const others = branches.filter((branch) => !isPrefix(branch, current));
   branches = [current, ...others];
   const options = (page.options ?? []).filter((step) => showsMinor || !step.is_minor);
-  const diagram = new Diagram(page, [null, ...options]);
-  diagram.draw((count) => linkTo(steps.slice(0, count)));
+  showSteps(page, (count) => linkTo(steps.slice(0, count)));
   const title = options.length ? "Choose the next step" : "Nothing new can happen";
   fill("next",
     el("div", { class: "row possible" },
-      el("span"), diagram.drawing(steps.length + 1), el("h2", { id: "next-title", tabindex: -1 }, title)),
-    el("ul", { id: "options", "aria-labelledby": "next-title" }, options.map((step, index) =>
-      el("li", {}, withPreview(diagram.row("button", { "data-id": step.id }, step, steps.length + 2 + index), step)))),
+      el("span"), possibleDrawing(page), el("h2", { id: "next-title", tabindex: -1 }, title)),
+    el("ul", { id: "options", "aria-labelledby": "next-title" }, options.map((step) =>
+      el("li", {}, withPreview(possibleRow(page, step), step)))),
     minorSwitch());
   fill("branches", others.length > 0 && [el("h2", {}, "Other branches"), el("ul", {}, others.map(branchItem))]);
   showPosition(page, steps.length, current.length > steps.length);
 }
 
-/** @param {HTMLElement} button @param {PageStep} step */
+/** @param {HTMLElement} button @param {NarratedStep} step */
 function withPreview(button, step) {
   button.onclick = () => go([...page.steps, step]);
   // Not on "pointerenter": after a click, a new button under a resting pointer would hide the result.
@@ -101,7 +101,7 @@ function minorSwitch() {
   return count > 0 && button;
 }
 
-/** @param {PageStep[]} steps */
+/** @param {NarratedStep[]} steps */
 function branchItem(steps) {
   const { lane, text } = steps[steps.length - 1];
   return el("li", {}, el("a", { href: linkTo(steps) }, `Step ${steps.length}: ${page.lanes[lane]} ${text}`));
@@ -130,7 +130,7 @@ async function search(event) {
 }
 
 fill("help", "↑ and ↓ choose the next step, and Enter takes it. ← and → go back and forward.");
-fill("goals", page.goals.map((value) => el("option", { value })));
+fill("goals", (page.goals ?? []).map((value) => el("option", { value })));
 byId("search").hidden = false;
 byId("search").onsubmit = search;
 byId("stop").onclick = load; // any other question stops the search
@@ -140,7 +140,6 @@ onKeys({
   ArrowUp: focusOption(-1), ArrowDown: focusOption(1), ArrowLeft: move(-1), ArrowRight: move(1),
   Home: move(-Infinity), End: move(Infinity),
 });
-onNewWidth(draw);
 addEventListener("hashchange", load);
 draw();
 if (location.hash) load();

@@ -1,11 +1,26 @@
 // The state after a step: processes, logs, messages and properties. Changes by that step are marked.
-import { byId, colour, el, fill, statesAfter } from "./diagram.js";
+import { byId, el, fill } from "./elements.js";
 
 const MAX_ENTRIES = 10; // of longer logs, the part around the acting server's last entry is shown
+const TERM_COLOURS = 5; // as in ../../drawing.py
 const unfolded = new Set(["messages"]);
 
+/** @param {number} term */
+const colour = (term) => `var(--t${term > 0 ? ((term - 1) % TERM_COLOURS) + 1 : 0})`;
+
+/** Return the state of each process after some steps.
+ * @param {Page} page @param {NarratedStep[]} steps */
+function statesAfter(page, steps) {
+  const states = [...page.start];
+  for (const step of steps) states[step.lane] = step.state;
+  return states;
+}
+
+/** @param {NarratedStep} step */
+const detailOf = ({ input, changes = [], effects = [] }) => [input, ...changes, ...effects].join("; ");
+
 /** Show the state after some steps. The last one may be a preview.
- * @param {Page} page @param {PageStep[]} steps */
+ * @param {Page} page @param {NarratedStep[]} steps */
 export function showState(page, steps, isPreview = false) {
   const step = steps.at(-1);
   const number = page.skipped + steps.length;
@@ -13,7 +28,7 @@ export function showState(page, steps, isPreview = false) {
   fill("state",
     page.start[0]?.fields ? fieldTable(page, steps) : serverTable(page, steps),
     step?.actions && el("p", { id: "actions" }, el("b", {}, "In the specification: "), step.actions.join(", ")),
-    step?.detail && el("p", { class: "detail" }, step.detail),
+    step && el("p", { class: "detail" }, detailOf(step)),
     propertyList(page, steps),
     !isPreview && messageList(page, steps));
 }
@@ -30,19 +45,19 @@ export function showPosition(page, count, canGoForward) {
   fill("announcement", `${byId("position-text").textContent}. ${row?.querySelector(".text")?.textContent ?? ""}`);
 }
 
-/** @param {Picture} state */
+/** @param {ShownState} state */
 const lastIndex = ({ log = [], offset = 0 }) => offset + log.length;
 
 /** @param {unknown} old @param {unknown} now */
 const compared = (old, now) =>
   (old === now ? `${now}` : [el("mark", {}, `${now}`), old !== undefined && el("small", {}, ` was ${old}`)]);
 
-/** @param {PageStep | undefined} step @param {number} lane @param {number} index */
+/** @param {NarratedStep | undefined} step @param {number} lane @param {number} index */
 const isFault = (step, lane, index) =>
   step?.notes?.some(({ places }) => places.some((place) => place[0] === lane && place[1] === index));
 
 /** Return a table row for each process.
- * @param {Page} page @param {PageStep[]} steps @param {(old: Picture, now: Picture, lane: number) => Child} cells */
+ * @param {Page} page @param {NarratedStep[]} steps @param {(old: ShownState, now: ShownState, lane: number) => Child} cells */
 function processRows(page, steps, cells) {
   const [step, before] = [steps.at(-1), statesAfter(page, steps.slice(0, -1))];
   return statesAfter(page, steps).map((now, lane) => el("tr", { class: step?.lane === lane && "moved" },
@@ -50,23 +65,23 @@ function processRows(page, steps, cells) {
     cells(before[lane], now, lane)));
 }
 
-/** @param {Page} page @param {PageStep[]} steps */
+/** @param {Page} page @param {NarratedStep[]} steps */
 function fieldTable(page, steps) {
   return el("table", {}, el("tbody", {}, processRows(page, steps, (old, now) =>
     el("td", { class: "fields" }, el("dl", {}, Object.entries(now.fields ?? {}).map(([name, value]) =>
       el("div", {}, el("dt", {}, name), el("dd", {}, compared(old.fields?.[name], value)))))))));
 }
 
-/** @param {Page} page @param {PageStep[]} steps */
+/** @param {Page} page @param {NarratedStep[]} steps */
 function serverTable(page, steps) {
   const step = steps.at(-1);
   const [wasCommitted, committed] = [steps.at(-2), step]
     .map((each) => ({ role: "", term: 0, log: each?.committed, commit: Infinity }));
-  /** @type {Picture[]} */
+  /** @type {ShownState[]} */
   const states = [...statesAfter(page, steps.slice(0, -1)), ...statesAfter(page, steps), committed];
   const last = Math.min(Math.max(...states.map(lastIndex)), step ? Math.max(lastIndex(step.state) + 3, MAX_ENTRIES) : Infinity);
   const indexes = Array.from({ length: Math.min(last, MAX_ENTRIES) }, (_, back) => last - back).reverse();
-  /** @param {Picture} old @param {Picture} now @param {number} lane */
+  /** @param {ShownState} old @param {ShownState} now @param {number} lane */
   const log = (old, now, lane) => el("td", { class: "log" },
     el("ol", {}, indexes.map((index) => entry(old, now, index, isFault(step, lane, index)))),
     lastIndex(now) > 0 && !indexes.includes(lastIndex(now)) && el("span", { class: "detail" }, `ends at ${lastIndex(now)}`));
@@ -86,7 +101,7 @@ function serverTable(page, steps) {
         el("tr", {}, el("th", { scope: "row", colspan: 4 }, "ever committed"), log(wasCommitted, committed, -1))));
 }
 
-/** @param {Picture} old @param {Picture} now @param {number} index */
+/** @param {ShownState} old @param {ShownState} now @param {number} index */
 function entry(old, now, index, isFaulty = false) {
   if (index <= (now.offset ?? 0)) return el("li", { class: "entry snapshot", title: `entry ${index}: in a snapshot, or not on this page` }, "▪");
   const [before, after] = [old, now].map(({ log = [], offset = 0 }) => log[index - offset - 1]);
@@ -108,7 +123,7 @@ function foldable(id, summary, items) {
   return items.length > 0 && details;
 }
 
-/** @param {Page} page @param {PageStep[]} steps */
+/** @param {Page} page @param {NarratedStep[]} steps */
 function propertyList(page, steps) {
   const properties = Object.entries(page.properties).map(([name, title]) =>
     ({ name, title, step: 1 + steps.findIndex(({ notes = [] }) => notes.some((note) => note.property === name)) }));
@@ -121,7 +136,7 @@ function propertyList(page, steps) {
 }
 
 /** The messages that have not arrived yet, newest first. A broadcast is one line.
- * @param {Page} page @param {PageStep[]} steps */
+ * @param {Page} page @param {NarratedStep[]} steps */
 function messageList(page, steps) {
   const arrived = new Set(steps.map((step) => step.message));
   const waiting = page.messages.filter(({ sent }, number) => sent <= steps.length && !arrived.has(number));

@@ -1,6 +1,7 @@
 // A finished behaviour. The address has the number of the chosen step.
-import { Diagram, byId, fill, onKeys, onNewWidth } from "./diagram.js";
+import { byId, fill, onKeys } from "./elements.js";
 import { showPosition } from "./panel.js";
+import { showSteps } from "./steps.js";
 
 /** @type {Page} */
 const page = JSON.parse(byId("data").textContent ?? "");
@@ -19,11 +20,6 @@ const show = () => showPosition(page, chosen(), chosen() < page.steps.length);
 /** @param {number} steps */
 const move = (steps) => () => location.replace(linkTo(chosen() + steps));
 
-function draw() {
-  new Diagram(page).draw(linkTo);
-  show();
-}
-
 fill("help", "The arrow keys, Home and End go through the steps.");
 byId("back").onclick = move(-1);
 byId("forward").onclick = move(1);
@@ -31,12 +27,12 @@ onKeys({
   ArrowUp: move(-1), ArrowLeft: move(-1), ArrowDown: move(1), ArrowRight: move(1),
   Home: move(-Infinity), End: move(Infinity),
 });
-onNewWidth(draw);
 addEventListener("hashchange", () => {
   show();
   chosenRow()?.scrollIntoView({ block: "nearest" });
 });
-draw();
+showSteps(page, linkTo);
+show();
 if (location.hash || (page.steps.length > LONG_BEHAVIOUR && page.steps.at(-1)?.notes)) {
   chosenRow()?.scrollIntoView({ block: "nearest" });
 }

@@ -1,51 +1,56 @@
-// The data of a page; ../page.py documents it. To check the scripts: make lint-pages
+// The data of a page; ../../narration/records.py and ../page.py document it. To check the scripts: make lint-pages
 
-type Entry = [term: number, command: string];
+type ShownEntry = [term: number, command: string];
 type Place = [lane: number, index: number];
 type Child = Node | string | false | undefined | null | Child[];
 
-interface Picture {
+interface ShownState {
   role: string;
   term: number;
   vote?: string;
-  log?: Entry[];
+  log?: ShownEntry[];
   offset?: number;
   commit?: number;
   fields?: Record<string, string>;
 }
 
-interface Arrow { source: number; to: number; sent: number; term: number; text: string }
+interface ShownMessage { source: number; to: number; sent: number; term: number; text: string }
 interface Note { property: string; title: string; text: string; places: Place[] }
 
-interface PageStep {
+interface NarratedStep {
   lane: number;
   kind: "input" | "receive" | "crash" | "loss";
   text: string;
-  state: Picture;
-  detail?: string;
+  input: string;
+  state: ShownState;
+  changes?: string[];
+  effects?: string[];
   message?: number;
-  id?: string;
-  badge?: number;
   is_key?: boolean;
   is_minor?: boolean;
-  committed?: Entry[];
+  committed?: ShownEntry[];
   actions?: string[];
   notes?: Note[];
+  // On a live page
+  id?: string;
+  drawing?: string;
 }
 
 interface Page {
   title: string;
   lanes: string[];
-  start: Picture[];
-  steps: PageStep[];
-  messages: Arrow[];
-  paragraphs: string[];
+  start: ShownState[];
+  steps: NarratedStep[];
+  messages: ShownMessage[];
+  explanation: string;
+  cause: { step: number; text: string } | null;
+  remarks: string[];
   footer: string;
   skipped: number;
   properties: Record<string, string>;
-  options: PageStep[] | null;
-  goals: string[];
+  drawing: string;
+  // On a live page
+  options?: NarratedStep[];
+  idle_lanes?: string;
+  goals?: string[];
 }
-
-/** A line beside a lane, along which messages wait from row `sent` to row `until`. */
-interface Track { lane: number; side: number; sent: number; until: number; term: number; slot: number }

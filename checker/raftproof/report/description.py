@@ -1,0 +1,93 @@
+"""The reports of the Python API: a result as text, or as a failed assertion."""
+
+from raftproof.engine import Counterexample, Result, Simulation, VerificationError
+from raftproof.errors import UsageError
+from raftproof.report.labels import Labels
+from raftproof.report.narration.narrator import Narrator
+from raftproof.report.narration.records import Narration
+from raftproof.report.steps_text import counterexample_text
+from raftproof.report.text import result_text
+
+RAFT_STATE_MODULE = "raftproof.raft.process"
+"""The module of the Raft model's states. Comparing its name saves own models from importing it."""
+
+
+def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost: bool = False) -> str:
+    """Return a result and its counterexample as text, in lines of at most 100 columns.
+
+    A counterexample of the Raft model is explained as by `raftproof check`, with the step that caused it.
+
+    Args:
+        result: The result of `check` or `simulate`.
+        labels: How to show the processes, states and messages of an own model; by default, as Python does.
+        ghost: Also show the changes of the scenario's ghost.
+
+    Returns:
+        The verdict, the figures, the properties, and the steps of the counterexample if there is one.
+
+    Example:
+        >>> from raftproof import Process, Step, System, always, check
+        >>> class Switch(Process):
+        ...     def initial(self, pid):
+        ...         return "off"
+        ...
+        ...     def inputs(self, state):
+        ...         return ["is pressed"]
+        ...
+        ...     def step(self, state, input):
+        ...         return Step("on")
+        >>> result = check(System([Switch()]), [always("Dark", lambda state: state == "off")], mode="reference")
+        >>> print(describe(result))  # doctest: +ELLIPSIS
+        VIOLATED: a property is violated.
+        ...
+        Dark is violated after 1 step:
+          1. p0 is pressed | state: 'off' → 'on'
+    """
+    text = result_text(result, ", ".join(f"{name}={value}" for name, value in result.bounds.items()))
+    found = result.counterexample
+    if found is None:
+        return text
+    return f"{text}\n\n{counterexample_text(found, narration_of(result, found, labels, ghost))}"
+
+
+def assert_holds(result: Result, labels: Labels | None = None) -> None:
+    """Fail a test unless the verdict is "holds". A vacuous or inconclusive check fails too.
+
+    Args:
+        result: The result of `check`.
+        labels: As for `describe`.
+
+    Raises:
+        VerificationError: The verdict is another one. It is an `AssertionError` with the text of `describe`.
+
+    Example:
+        >>> from raftproof import always, check
+        >>> from raftproof.raft import Bounds, raft_system
+        >>> system = raft_system(Bounds(servers=1, terms=1, entries=0, crashes=0))
+        >>> one_term = always("One term", lambda node: node.server.current_term <= 1)
+        >>> assert_holds(check(system, [one_term], mode="reference"))
+    """
+    if result.verdict != "holds":
+        raise VerificationError(describe(result, labels))
+
+
+def narration_of(
+    result: Result | Simulation, found: Counterexample, labels: Labels | None = None, ghost: bool = False
+) -> Narration:
+    """Narrate the counterexample of a result, of an own model or of the Raft model."""
+    source = next((each.source for each in result.properties if each.name == found.violated), "")
+    start = found.states[0]
+    if not all(type(state).__module__ == RAFT_STATE_MODULE for state in start.processes):
+        return Narrator(labels=labels, ghost=ghost).counterexample(found, source)
+
+    from raftproof.raft import Bounds
+    from raftproof.raft.system import History
+    from raftproof.report.narration.raft import LABELS, RaftNarrator, narrator_without_bounds
+
+    if not isinstance(start.ghost, History):  # Raft's servers in a scenario of one's own
+        return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)
+    try:
+        narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), ghost=ghost)
+    except UsageError:  # `check` was not given the bounds
+        narrator = narrator_without_bounds(len(start.processes), ghost)
+    return narrator.counterexample(found, source)

@@ -1,0 +1,112 @@
+"""Finds the servers and entries that show why a state of the Raft model breaks a property.
+
+The properties only say true or false, because the search evaluates them millions of times. These functions run once.
+"""
+
+from collections.abc import Callable, Sequence
+from itertools import combinations
+from typing import NamedTuple
+
+from raftimpl.core import types as core
+from raftproof.raft.labels import command_text
+from raftproof.raft.process import Node
+from raftproof.raft.properties import is_leader, log_matching, log_of
+from raftproof.raft.system import History
+from raftproof.report.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
+
+
+class Scene(NamedTuple):
+    """The servers and the history after the faulty step, and the steps before it."""
+
+    nodes: Sequence[Node]
+    history: History
+    earlier: Sequence[NarratedStep]
+
+    def commit_step(self, index: int) -> int:
+        """Return the number of the step that committed an entry first."""
+        return 1 + sum(len(step.committed or ()) < index for step in self.earlier)
+
+    def committed_text(self, index: int) -> str:
+        entry = self.history.committed[index - 1].entry
+        return f"Entry {index}, {entry_name(entry)}, was committed in step {self.commit_step(index)}."
+
+
+class Evidence(NamedTuple):
+    """Why a state breaks a property, and the places that show it."""
+
+    text: str
+    places: list[Place]
+
+
+def entry_name(entry: core.Entry) -> str:
+    if entry.configuration:
+        return f"the change of members of term {entry.term}"
+    command = f"write {command_text(entry.command)}" if entry.command else "no-op"
+    return f"the {command} of term {entry.term}"
+
+
+def two_leaders(scene: Scene) -> Evidence | None:
+    for (term, one), (other_term, other) in combinations(scene.history.elected, 2):
+        if term == other_term:
+            return Evidence(f"s{one} and s{other} were both elected in term {term}.", [Place(one), Place(other)])
+    return None
+
+
+def missing_entry(scene: Scene) -> Evidence | None:
+    """Find the last committed entry that a later leader lacks: the earlier ones are often only no-ops."""
+    for index in range(len(scene.history.committed), 0, -1):
+        committed = scene.history.committed[index - 1]
+        for node in filter(is_leader, scene.nodes):
+            leader = node.server
+            log = log_of(node)
+            own = log[index - 1] if index <= len(log) else None
+            if leader.current_term >= committed.term and own != committed.entry:
+                text = (
+                    f"{scene.committed_text(index)} s{leader.id}, the leader of term {leader.current_term}, "
+                    f"has {entry_name(own) if own else 'nothing'} there."
+                )
+                return Evidence(text, [Place(COMMITTED_LANE, index), Place(leader.id, index if own else WHOLE_SERVER)])
+    return None
+
+
+def other_entry_applied(scene: Scene) -> Evidence | None:
+    for node in scene.nodes:
+        pid = node.server.id
+        for index, (own, committed) in enumerate(zip(node.applied, scene.history.committed, strict=False), 1):
+            if own != committed.entry:
+                text = f"{scene.committed_text(index)} s{pid} applies {entry_name(own)} there."
+                return Evidence(text, [Place(COMMITTED_LANE, index), Place(pid, index)])
+    return None
+
+
+def different_logs(scene: Scene) -> Evidence | None:
+    logs = [log_of(node) for node in scene.nodes]
+    for one, other in combinations(range(len(logs)), 2):
+        if not log_matching(logs[one], logs[other]):
+            pairs = zip(logs[one], logs[other], strict=False)
+            index = next(index for index, (a, b) in enumerate(pairs, 1) if a != b)
+            text = f"s{one} and s{other} differ in entry {index}, although their terms agree there or later."
+            return Evidence(text, [Place(one, index), Place(other, index)])
+    return None
+
+
+def stale_read(scene: Scene) -> Evidence | None:
+    for read in scene.history.reads:
+        index = read.committed_before
+        if read.answered_from is not None and read.answered_from < index:
+            text = (
+                f"Entry {index} was committed in step {scene.commit_step(index)}, before read {read.number} began. "
+                "The answer does not include it."
+            )
+            return Evidence(text, [Place(COMMITTED_LANE, index)])
+    return None
+
+
+EVIDENCE: dict[str, Callable[[Scene], Evidence | None]] = {
+    "Election Safety": two_leaders,
+    "Leader Completeness": missing_entry,
+    "State Machine Safety": other_entry_applied,
+    "Log Matching": different_logs,
+    "Linearizable Reads": stale_read,
+}
+"""By the name of the property. The others explain themselves, or are quoted."""

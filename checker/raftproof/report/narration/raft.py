@@ -1,0 +1,169 @@
+"""Narrates the Raft model: steps as sentences, the evidence of a violation, and its cause.
+
+A property often breaks many steps after the mistake. The mistake is the first step that the specification does not
+allow, so the narrator judges every step against the specification, whichever property was checked.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import Any, cast
+
+import msgspec
+
+from raftimpl import trace
+from raftimpl.core import types as core
+from raftproof.engine import Counterexample, GlobalState
+from raftproof.errors import ModelError
+from raftproof.model import Property, Step, always_step
+from raftproof.raft import Bounds, RaftLabels, raft_properties
+from raftproof.raft.process import Announcement, Crash, Node, core_input
+from raftproof.raft.refinement import NAME, refinement
+from raftproof.raft.rules import variant_named, variant_text
+from raftproof.raft.system import History
+from raftproof.refinement.steps import Message, TraceStep
+from raftproof.report.narration.behaviour import SentMessage, Transition
+from raftproof.report.narration.evidence import EVIDENCE, Scene
+from raftproof.report.narration.narrator import Narrator
+from raftproof.report.narration.records import (
+    Cause,
+    NarratedStep,
+    Narration,
+    Note,
+    ShownEntry,
+    ShownMessage,
+    ShownState,
+)
+from raftproof.report.narration.sentences import add_sentence, message_text
+from raftspec.proof import RAFT
+
+LABELS = RaftLabels()
+
+FALSE_GUARD = re.compile(r'(?P<action>\w+) is refused: the condition "(?P<guard>.*)" is false')
+"""The most common refusal of the specification. It reads faster as a requirement."""
+
+
+class RaftNarrator(Narrator):
+    """Narrates a cluster within some bounds. `variant` names its rules; `properties` replace those of the bounds."""
+
+    def __init__(
+        self,
+        bounds: Bounds,
+        variant: str | None = None,
+        properties: Sequence[Property] | None = None,
+        ghost: bool = False,
+    ) -> None:
+        super().__init__(raft_properties(bounds) if properties is None else properties, LABELS, ghost=ghost)
+        self._names = [LABELS.process(pid) for pid in range(bounds.all_servers)]
+        self._refinement = refinement(bounds.servers, bounds.spares)
+        change = (variant_named(variant).__doc__ or "").partition("\n")[0] if variant else ""
+        self.footer = f"Bounds: {bounds.in_words()}{variant_text(variant)}. {change}"
+
+    def counterexample(
+        self, found: Counterexample, source: str = "", first_steps: Sequence[tuple[int, Step]] = ()
+    ) -> Narration:
+        try:
+            return super().counterexample(found, source, first_steps)
+        except (ModelError, msgspec.ValidationError):
+            # Own rules can reach states that the other properties cannot judge. That must not hide the violation.
+            return Narrator(labels=LABELS).counterexample(found, source, first_steps)
+
+    def values(self, state: Node) -> dict[str, Any]:
+        shown = self.state(state)
+        return {
+            "role": shown.role,
+            "term": shown.term,
+            "vote": shown.vote or None,
+            "last": shown.last,
+            "commit": shown.commit,
+        }
+
+    def state(self, state: Node) -> ShownState:
+        server = state.server
+        return ShownState(
+            server.role.value,
+            server.current_term,
+            vote="" if server.voted_for is None else LABELS.process(server.voted_for),
+            log=tuple(map(shown_entry, server.log.entries)),
+            offset=server.log.snapshot.last_included_index,
+            commit=server.commit_index,
+        )
+
+    def message(self, sent: SentMessage) -> ShownMessage:
+        to, sender, _ = sent.envelope
+        message = cast(core.Message, sent.envelope.message)
+        record = trace.message_record(self._names, sender, to, message)
+        try:
+            text = message_text(msgspec.convert(record, Message))
+        except msgspec.ValidationError:  # wrong rules may send anything
+            return ShownMessage(sender, to, sent.step, term=0, text=LABELS.value(message))
+        return ShownMessage(sender, to, sent.step, message.term, f"{text} (term {message.term})")
+
+    def add_details(self, told: NarratedStep, transition: Transition) -> None:
+        history = cast(History, transition.after.ghost)
+        told.committed = tuple(shown_entry(each.entry) for each in history.committed)
+        if transition.step is None:
+            return
+        node = cast(Node, transition.before.processes[told.lane])
+        input: Any = transition.event.input
+        step: Any = transition.step
+        told.actions = [f"{name} ({RAFT.action(name).source})" for name in self._refinement.actions(node, input, step)]
+        if isinstance(input, Crash):
+            told.kind = "crash"
+        elif node.crash_after is not None:
+            told.kind = "crash"
+            told.text += ", but crashes during the step"
+        elif not isinstance(input, Announcement):
+            # The sentences are about traces, so that other implementations get the same words.
+            given = core_input(node, input)
+            record = trace.step_record(self._names, node.server, given, step.state.server, step.outputs)
+            add_sentence(told, self.state(node), msgspec.convert(record, TraceStep))
+            is_stale = isinstance(given, core.Receive) and given.message.term < node.server.current_term
+            if is_stale and step.state == node and not told.notes:
+                told.is_minor = True
+        for output in step.outputs:
+            if isinstance(output, core.ReadReady):
+                told.text += f"; it answers read {output.request_id}"
+
+    def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:
+        if note.property == NAME:
+            note.title = "Raft forbids this"
+            note.text = FALSE_GUARD.sub(r"\g<action> requires that \g<guard>", note.text) + "."
+        elif note.property in EVIDENCE:
+            scene = Scene(cast(Sequence[Node], state.processes), cast(History, state.ghost), earlier)
+            evidence = EVIDENCE[note.property](scene)
+            if evidence is not None:
+                note.text = evidence.text
+                note.places = evidence.places
+
+    def add_verdict(self, narration: Narration, number: int) -> None:
+        """Name the cause too: the first step that the specification does not allow."""
+        super().add_verdict(narration, number)
+        is_only_forbidden = narration.steps[number - 1].notes[0].property == NAME
+        for first, step in enumerate(narration.steps, 1):
+            note = next((each for each in step.notes if each.property == NAME), None)
+            if note is None:
+                continue
+            if is_only_forbidden:
+                narration.title = f"Raft forbids step {first}"
+                narration.explanation = note.text
+            else:
+                narration.cause = Cause(first, f"Raft forbids step {first}. {note.text}")
+            return
+
+
+def shown_entry(entry: core.Entry) -> ShownEntry:
+    command = LABELS.value(entry).partition(":")[2]
+    return ShownEntry(entry.term, command.replace(", ", ","))
+
+
+def narrator_without_bounds(servers: int, ghost: bool = False) -> RaftNarrator:
+    """Return a narrator for a cluster of which only the number of servers is known.
+
+    The states do not say how many of them began as spares, and the quorums depend on that. So a step counts as
+    forbidden only if it is forbidden for every number of spares.
+    """
+    judges = [refinement(servers - spares, spares) for spares in range(servers)]
+    refines = always_step(
+        NAME, lambda *step: any(judge.holds(*step) for judge in judges), explain=judges[0].explanation
+    )
+    return RaftNarrator(Bounds(servers=servers), properties=[refines], ghost=ghost)

@@ -1,0 +1,251 @@
+"""Narrates the recordings of other implementations: traces, and schedules of lockstep.
+
+A trace can have millions of steps, and it records only the changes of each log. So the steps are collected while the
+validator, which knows the whole logs, goes through the trace, and only the last ones are kept.
+"""
+
+from collections import defaultdict, deque
+from collections.abc import Hashable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.lockstep.schedules import SavedSchedule
+from raftproof.conformance.trace.api import judge_trace
+from raftproof.conformance.trace.etcd.events import DECODER, NO_VOTE, ROLES, EtcdEvent, EtcdMessage
+from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
+from raftproof.conformance.trace.formats import FormatName
+from raftproof.conformance.trace.validator import STEP, TraceValidator, without_id
+from raftproof.errors import UsageError
+from raftproof.judgement import Rejection
+from raftproof.refinement import steps as trace
+from raftproof.refinement.log import Log, LogEntry
+from raftproof.report.narration.records import (
+    NarratedStep,
+    Narration,
+    Note,
+    Place,
+    ShownEntry,
+    ShownMessage,
+    ShownState,
+)
+from raftproof.report.narration.sentences import add_sentence, message_text
+
+MAX_STEPS = 300
+"""A narration has the last steps of a trace."""
+
+MAX_ENTRIES = 10
+"""A state has the last entries of its log."""
+
+MAX_SERVERS = 50
+MAX_COMMAND_LENGTH = 40
+
+NEW_SERVER = ShownState("follower", term=0)
+
+VERDICTS = {
+    "accept": "The trace is accepted",
+    "reject": "The trace is rejected",
+    "inconclusive": "The trace is inconclusive",
+    "differs": "The trace differs from Raft",
+}
+
+PANIC_RULES = ("No Panic", "No Stop")
+"""The second is the name in older files."""
+
+RecordedStep = trace.TraceStep | EtcdEvent
+RecordedMessage = trace.Message | EtcdMessage
+
+
+class JudgedStep(NamedTuple):
+    """A step of a trace, its server with the log after it, and the new kinds of differences in it."""
+
+    step: RecordedStep
+    server: str
+    log: Log
+    differences: list[Rejection]
+
+
+class MessageMatcher:
+    """Adds the messages of a trace to a narration, and finds the sending of each one that arrives."""
+
+    def __init__(self, narration: Narration) -> None:
+        self._narration = narration
+        # Positions in `narration.messages`, by the content of the message
+        self._newest: dict[Hashable, int] = {}
+        self._in_flight: dict[Hashable, deque[int]] = defaultdict(deque)
+
+    def send(self, message: RecordedMessage, step: int) -> None:
+        """Add a message, unless it is from or to a server without a lane."""
+        if isinstance(message, EtcdMessage):
+            sender = message.source
+            text = message.type
+        else:
+            sender = message.sender
+            text = message_text(message)
+        lanes = self._narration.lanes
+        messages = self._narration.messages
+        if sender in lanes and message.to in lanes:
+            self._newest[content_of(message)] = len(messages)
+            self._in_flight[content_of(message)].append(len(messages))
+            messages.append(ShownMessage(lanes.index(sender), lanes.index(message.to), step, message.term, text))
+
+    def receive(self, message: RecordedMessage) -> int | None:
+        """Return the position of the oldest equal message in flight; of a duplicate, that of the newest."""
+        content = content_of(message)
+        if content not in self._newest:  # it was sent before the first step that is kept
+            self.send(message, step=0)
+        waiting = self._in_flight[content]
+        return waiting.popleft() if waiting else self._newest.get(content)
+
+
+def content_of(message: RecordedMessage) -> Hashable:
+    return message if isinstance(message, EtcdMessage) else without_id(message)
+
+
+class TraceWindow:
+    """Keeps the last steps of a trace, up to step number `end`, while the trace is judged."""
+
+    def __init__(self, end: int | None = None) -> None:
+        self._end = end
+        self._steps: deque[JudgedStep] = deque()
+        self._earlier: dict[str, JudgedStep] = {}  # the last step of each server before the window
+        self._step_count = 0
+        self._difference_count = 0
+        self._commands: dict[tuple[int, int], str] = {}  # by index and term; the validator's logs have none
+
+    def add(self, validator: TraceValidator | EtcdTraceValidator, step: RecordedStep) -> None:
+        if self._step_count == self._end:
+            return
+        server = step.nid if isinstance(step, EtcdEvent) else step.server
+        log = validator.log_of(server)
+        if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
+            log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
+        differences = [each.first for each in validator.differences.values()]
+        self._steps.append(JudgedStep(step, server, log, differences[self._difference_count :]))
+        self._step_count += 1
+        self._difference_count = len(differences)
+        if len(self._steps) > MAX_STEPS:
+            oldest = self._steps.popleft()
+            self._earlier[oldest.server] = oldest
+
+    def narration(self, title: str, footer: str) -> Narration:
+        """Narrate the steps. Raises UsageError for too many servers."""
+        servers = {*self._earlier, *(each.server for each in self._steps)}
+        if len(servers) > MAX_SERVERS:
+            raise UsageError(f"cannot draw {len(servers):,} servers: expected at most {MAX_SERVERS}")
+        names = sorted(servers, key=lambda name: (len(name), name))  # "s2" before "s10"
+        self._collect_commands()
+        states = {name: self._state_after(each) for name, each in self._earlier.items()}
+        start = [states.get(name, NEW_SERVER) for name in names]
+        narration = Narration(title, names, start, footer=footer, skipped=self._step_count - len(self._steps))
+        matcher = MessageMatcher(narration)
+        for number, judged in enumerate(self._steps, 1):
+            told = self._step(judged, names.index(judged.server), states.get(judged.server))
+            received = received_in(judged.step)
+            if received is not None:
+                told.kind = "receive"
+                told.message = matcher.receive(received)
+            for message in sent_in(judged.step):
+                matcher.send(message, number)
+            narration.steps.append(told)
+            states[judged.server] = told.state
+        return narration
+
+    def _collect_commands(self) -> None:
+        for judged in self._steps:
+            if isinstance(judged.step, trace.TraceStep) and judged.step.log:
+                change = judged.step.log
+                for index, entry in enumerate(change.entries, change.keep + 1):
+                    self._commands[index, entry.term] = (entry.data or "")[:MAX_COMMAND_LENGTH]
+
+    def _step(self, judged: JudgedStep, lane: int, before: ShownState | None) -> NarratedStep:
+        step = judged.step
+        text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
+        told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
+        told.notes = [Note("", f"This step differs from {each.rule}", each.reason) for each in judged.differences]
+        if isinstance(step, EtcdEvent):  # etcd records parts of steps, so its own names say more than a sentence
+            told.is_key = step.name in ("BecomeLeader", "Commit")
+            told.badge = step.state.term if step.name == "BecomeLeader" else None
+            return told
+        if before and step.event == "start":
+            told.kind = "crash"
+            told.text = "restarts"
+        add_sentence(told, before or NEW_SERVER, step)
+        return told
+
+    def _state_after(self, judged: JudgedStep) -> ShownState:
+        step = judged.step
+        if isinstance(step, EtcdEvent):
+            role = ROLES[step.role]
+            vote = "" if step.state.vote == NO_VOTE else step.state.vote
+            last = step.log
+        else:
+            role = step.state.role
+            vote = step.state.vote or ""
+            last = step.state.last
+        offset = max(0, last - MAX_ENTRIES)
+        log = []
+        for index in range(offset + 1, last + 1):
+            entry = judged.log.entry(index)
+            command = "change" if entry.change else self._commands.get((index, entry.term), "")
+            log.append(ShownEntry(entry.term, command))
+        return ShownState(role, step.state.term, vote, tuple(log), offset, step.state.commit)
+
+
+def received_in(step: RecordedStep) -> RecordedMessage | None:
+    if isinstance(step, EtcdEvent):
+        return None if step.name.startswith("Send") else step.msg
+    return step.message
+
+
+def sent_in(step: RecordedStep) -> Sequence[RecordedMessage]:
+    if isinstance(step, EtcdEvent):
+        return [step.msg] if step.msg and step.name.startswith("Send") else []
+    return step.sends
+
+
+def add_rejection(narration: Narration, rule: str, reason: str) -> None:
+    """Mark the last step as the one that breaks a rule."""
+    narration.title = f"Step {narration.skipped + len(narration.steps)} breaks {rule}"
+    if narration.steps:
+        step = narration.steps[-1]
+        narration.explanation = f"Server {narration.lanes[step.lane]}: {reason}."
+        others = [note for note in step.notes if note.text != reason]
+        step.notes = [Note(rule, f"This step breaks {rule}", reason, [Place(step.lane)]), *others]
+
+
+def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Narration:
+    """Judge a trace; narrate its steps up to the rejected one, or up to `end`. Raises UsageError and FormatError."""
+    window = TraceWindow(end)
+
+    def observe(validator: TraceValidator | EtcdTraceValidator, line: str) -> None:
+        window.add(validator, DECODER.decode(line).event if format == "etcd" else STEP.decode(line))
+
+    judgement = judge_trace(path, format, observe=observe)
+    narration = window.narration(VERDICTS[judgement.verdict], str(judgement))
+    skipped = narration.skipped
+    if skipped:
+        narration.remarks.append(f"The first {skipped:,} steps are not shown. --at NUMBER ends at another step.")
+    if judgement.rejection and skipped + len(narration.steps) > judgement.checked:
+        add_rejection(narration, judgement.rejection.rule, judgement.rejection.reason)
+    return narration
+
+
+def narrate_schedule(saved: SavedSchedule) -> Narration:
+    """Narrate the steps that an implementation took in a schedule. Raises UsageError if they contradict themselves."""
+    validator = TraceValidator(saved.header, saved.network)
+    window = TraceWindow()
+    with suppress(InconclusiveError):
+        for step in saved.trace:
+            rejection = validator.step(step)
+            window.add(validator, step)
+            if rejection:
+                break
+    footer = f"{saved.implementation}, seed {saved.seed}, network {saved.network}"
+    narration = window.narration("The implementation stops after these steps", footer)
+    if saved.rule in PANIC_RULES:
+        narration.explanation = saved.reason
+    else:
+        add_rejection(narration, saved.rule, saved.reason)
+    return narration

@@ -1,0 +1,105 @@
+"""Steps and messages of any Raft implementation, in the words that one uses at a whiteboard.
+
+A sentence says the effect of a step ("votes for s1"), not its input ("receives RequestVote"). It is derived from the
+states and the answers, never from the rules, so it is also true of a wrong implementation.
+"""
+
+from raftproof.refinement import steps as trace
+from raftproof.report.narration.records import NarratedStep, ShownState
+
+
+def entries_text(first: int, last: int) -> str:
+    return f"entry {first}" if first == last else f"entries {first} to {last}"
+
+
+def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for each type
+    """Return a message as a noun."""
+    match message:
+        case trace.RequestVote():
+            return "a vote request"
+        case trace.PreVote():
+            return "a pre-vote request"
+        case trace.RequestVoteResponse(granted=True):
+            return "a vote"
+        case trace.PreVoteResponse(granted=True):
+            return "a pre-vote"
+        case trace.AppendEntries(entries=()) | trace.Heartbeat():
+            return f"a heartbeat with commit index {message.commit}"
+        case trace.AppendEntries():
+            return entries_text(message.prev_index + 1, message.prev_index + len(message.entries))
+        case trace.AppendEntriesResponse(success=True):
+            return f"an acknowledgement of entry {message.index}"
+        case trace.AppendEntriesResponse() | trace.RequestVoteResponse() | trace.PreVoteResponse():
+            return "a refusal"
+        case trace.InstallSnapshot():
+            return f"a snapshot up to entry {message.index}"
+        case trace.Other() if message.what:
+            return f"a {message.what} message"
+    return f"a {type(message).__name__} message"
+
+
+def add_sentence(told: NarratedStep, before: ShownState, step: trace.TraceStep) -> None:
+    """Describe a step by its effect. For other events than messages and timeouts, the text stays."""
+    after = told.state
+    is_elected = after.role == "leader" and (before.role, before.term) != ("leader", after.term)
+    has_led = "leader" in (before.role, after.role) and before.term == after.term
+    commits = after.commit > before.commit and (has_led or is_elected)
+    if is_elected:
+        voter = f" by the vote of {step.message.sender}" if step.message else ""
+        told.text = f"becomes leader of term {after.term}{voter}"
+        told.badge = after.term
+    elif step.message:
+        told.text = received_text(before, after, step.message, step.sends)
+    elif step.event == "timeout":
+        effects = {"candidate": f"starts an election for term {after.term}", "pre-candidate": "asks for pre-votes"}
+        told.text = effects.get(after.role, "times out, but starts no election")
+    if after.commit > before.commit:
+        entries = entries_text(before.commit + 1, after.commit)
+        if has_led and isinstance(step.message, trace.AppendEntriesResponse) and step.message.success:
+            told.text = f"commits {entries} after an acknowledgement from {step.message.sender}"
+        else:
+            told.text += f" and {'commits' if commits else 'applies'} {entries}"
+    if step.message and before.role != "follower" and after.role == "follower":
+        told.text += "; it steps down"
+    told.is_key = is_elected or commits or step.event == "propose" or told.kind == "crash"
+
+
+def received_text(
+    before: ShownState, after: ShownState, message: trace.Message, sends: tuple[trace.Message, ...]
+) -> str:
+    sender = message.sender
+    answer = next((sent for sent in sends if sent.to == sender), None)
+    received = f"{message_text(message)} from {sender}"
+    match message, answer:
+        case trace.RequestVote(), trace.RequestVoteResponse(granted=True):
+            return f"votes for {sender} in term {message.term}"
+        case trace.PreVote(), trace.PreVoteResponse(granted=True):
+            return f"would vote for {sender} in term {message.term}"
+        case _ if message.term < before.term:
+            return f"gets {received}, of the old term {message.term}"
+        case trace.RequestVote() | trace.PreVote(), _:
+            has_voted = after.vote not in ("", sender) and after.term == message.term
+            reason = f": its vote is for {after.vote}" if has_voted else ""
+            return f"does not vote for {sender} in term {message.term}{reason}"
+        case trace.AppendEntries(), trace.AppendEntriesResponse(success=False):
+            previous = f"entry {message.prev_index} of term {message.prev_term}"
+            reason = f": it lacks {previous}" if lacks(before, message.prev_index, message.prev_term) else ""
+            return f"refuses {received}{reason}"
+    if (before.log, before.offset) != (after.log, after.offset):
+        return f"stores {received}{deletion_text(before, after)}"
+    if after.term > before.term:
+        verb = "starts an election for" if after.role == "candidate" else "enters"
+        return f"gets {received}, and {verb} term {after.term}"
+    return f"gets {received}"
+
+
+def lacks(state: ShownState, index: int, term: int) -> bool:
+    """Return whether a log is known to lack an entry. The terms of entries before its offset are not known."""
+    entry = state.entries().get(index)
+    return index > state.last or (entry is not None and entry.term != term)
+
+
+def deletion_text(before: ShownState, after: ShownState) -> str:
+    kept = after.entries()
+    lost = [index for index, entry in before.entries().items() if index > after.offset and kept.get(index) != entry]
+    return f", deleting its own {entries_text(lost[0], lost[-1])}" if lost else ""

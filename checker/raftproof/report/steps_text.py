@@ -1,0 +1,110 @@
+"""A narration as text for the terminal, and as the source of a Mermaid diagram."""
+
+from collections.abc import Iterator
+
+from raftproof.engine import Counterexample
+from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
+from raftproof.report.text import counted
+from raftproof.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
+
+DETAIL_INDENT = " " * 7
+
+
+def counterexample_text(found: Counterexample, narration: Narration, details: bool = False) -> str:
+    """Return a counterexample as text: its steps, the servers at the end, why the property is false, and the cause.
+
+    Args:
+        found: The counterexample.
+        narration: Its narration.
+        details: Show the exact input and the changed fields of every step. By default, steps that have a sentence
+            show them only if they have a fault: eight sentences read faster than eight lists of fields.
+    """
+    lines = wrapped(f"{found.violated} is violated after {counted(found.length, 'step')}:")
+    lines += step_lines(narration, details)
+    servers = list(_server_lines(narration))
+    if servers:
+        lines += ["", "At the end:", *servers, ""]
+    if narration.steps and found.loop_start is None and narration.explanation:
+        lines += wrapped(narration.explanation, f"Step {found.length}: ")
+    else:
+        lines += wrapped(narration.explanation)
+    if narration.cause:
+        lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {found.length}: ")))
+    return "\n".join(lines).rstrip()
+
+
+def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
+    """Yield the numbered steps with their faults."""
+    for number, step in enumerate(narration.steps, 1):
+        sentence = f"{narration.lanes[step.lane]} {step.text}"
+        prefix = f"{number:3}. "
+        if step.state.fields is not None:  # an own model: its sentence is only the input
+            yield from _input_and_changes(prefix, sentence, step)
+        else:
+            yield from wrapped(sentence, prefix)
+            if details or step.notes:
+                if step.input != step.text:
+                    yield from wrapped(step.input, DETAIL_INDENT, DETAIL_INDENT + "  ")
+                yield from wrapped_list(step.changes, ";", DETAIL_INDENT)
+        for effect in step.effects:
+            yield from wrapped(effect, DETAIL_INDENT, DETAIL_INDENT + "  ")
+        is_last = number == len(narration.steps)
+        for note in step.notes[1:] if is_last else step.notes:  # the violation itself is explained below the steps
+            yield from wrapped(_note_text(note, narration), f"{DETAIL_INDENT}✗ ")
+
+
+def _input_and_changes(prefix: str, sentence: str, step: NarratedStep) -> list[str]:
+    line = f"{prefix}{sentence} | {'; '.join(step.changes)}"
+    if step.changes and len(line) <= MAX_COLUMNS and line.isprintable():
+        return [line]
+    return wrapped(sentence, prefix) + wrapped_list(step.changes, ";", f"{DETAIL_INDENT[:-2]}| ")
+
+
+def _note_text(note: Note, narration: Narration) -> str:
+    is_told_below = narration.cause is not None and note.text in narration.cause.text
+    return note.title if is_told_below or not note.text else f"{note.title}: {note.text}"
+
+
+def _server_lines(narration: Narration) -> Iterator[str]:
+    """Yield a table of the Raft servers after the last step; nothing for other processes."""
+    states = narration.final_states()
+    if any(state.fields is not None for state in states):
+        return
+    role_width = max(len(state.role) for state in states)
+    for name, state in zip(narration.lanes, states, strict=True):
+        prefix = f"  {name}  {state.role:{role_width}}  term {state.term}  commit {state.commit}  log "
+        yield from wrapped(_log_text(state), prefix)
+
+
+def _log_text(state: ShownState) -> str:
+    entries = " ".join(f"{entry.term}:{entry.command}" for entry in state.log)
+    return f"[{entries}] after a snapshot up to entry {state.offset}" if state.offset else f"[{entries}]"
+
+
+def mermaid(found: Counterexample, narration: Narration) -> str:
+    """Return a counterexample as the source of a Mermaid sequence diagram, which GitHub draws in issues."""
+    return "\n".join(["sequenceDiagram", *(f"    {line}" for line in _mermaid_lines(found, narration))]) + "\n"
+
+
+def _mermaid_lines(found: Counterexample, narration: Narration) -> Iterator[str]:
+    lanes = narration.lanes
+    for name in lanes:
+        yield f"participant {name}"
+    for number, step in enumerate(narration.steps, 1):
+        name = lanes[step.lane]
+        if number - 1 == found.loop_start:
+            yield "loop forever"
+        if step.message is not None:
+            message = narration.messages[step.message]
+            arrow = "--x" if step.kind == "loss" else "->>"
+            yield f"{lanes[message.source]}{arrow}{name}: {_escaped(message.text)}"
+        yield f"Note over {name}: {number}. {_escaped(step.text)}"
+        for note in step.notes:
+            yield f"Note over {name}: ✗ {_escaped(note.title)}"
+    if found.loop_start not in (None, found.length):
+        yield "end"
+    yield f"Note over {lanes[0]}: {_escaped(found.violated)} is violated"
+
+
+def _escaped(text: str) -> str:
+    return text.replace("#", "#35;").replace(";", "#59;").replace("\n", " ")

@@ -1,0 +1,56 @@
+"""Executes the behaviour that an address names. The page keeps it in its URL, so the server needs no sessions.
+
+An *address* is the ids of the steps, with dots between them. "2i0" is input 0 of process 2, "m5" the delivery of
+message 5, and "x5" its loss. Messages are numbered in the order of sending.
+"""
+
+from raftproof.engine import Event
+from raftproof.engine.semantics import Semantics, describe
+from raftproof.errors import UsageError
+from raftproof.report.narration.behaviour import Behaviour, Transition
+
+
+class Cursor:
+    """The end of a behaviour that can be continued. Raises UsageError if the steps of `address` are not possible."""
+
+    def __init__(self, semantics: Semantics, address: str = "") -> None:
+        self._semantics = semantics
+        self.behaviour = Behaviour(semantics.initial(), semantics.first_steps)
+        self.ids: list[str] = []
+        for id in filter(None, address.split(".")):
+            self.take(id)
+
+    @property
+    def address(self) -> str:
+        return ".".join(self.ids)
+
+    def options(self) -> dict[str, Transition]:
+        """Return the possible steps by their ids."""
+        if self.behaviour.has_raised:
+            return {}
+        before = self.behaviour.state
+        options = {}
+        for successor in self._semantics.successors(before):
+            error = describe(successor.error) if successor.error else None
+            after = successor.state or before
+            options[self._id_of(successor.event)] = Transition(before, successor.event, successor.step, after, error)
+        return options
+
+    def take(self, id: str) -> None:
+        """Take a step. Raises UsageError if it is not possible."""
+        transition = self.options().get(id)
+        if transition is None:
+            raise UsageError(f"step {len(self.ids) + 1} of the behaviour is not possible with these rules and bounds")
+        self.ids.append(id)
+        self.behaviour.append(transition)
+
+    def take_event(self, event: Event) -> None:
+        """Take the step of an event. Raises UsageError if it is not possible."""
+        self.take(next((id for id, option in self.options().items() if option.event == event), ""))
+
+    def _id_of(self, event: Event) -> str:
+        if event.envelope:
+            return f"{'x' if event.lost else 'm'}{self.behaviour.number_of(event.envelope)}"
+        inputs = self._semantics.inputs(event.pid, self.behaviour.state.processes[event.pid])
+        in_fixed_order = sorted(inputs, key=repr)  # a set has another order in each run
+        return f"{event.pid}i{in_fixed_order.index(event.input)}"

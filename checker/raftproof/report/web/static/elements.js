@@ -1,0 +1,33 @@
+// Helpers for the elements and the events of the page.
+
+/** Create an element. Texts become text nodes, never markup.
+ * @param {string} tag @param {Record<string, unknown>} attributes @param {Child[]} children */
+export function el(tag, attributes = {}, ...children) {
+  const node = document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) {
+    if (value === undefined || value === false) continue;
+    node.setAttribute(name, Array.isArray(value) ? value.filter(Boolean).join(" ") : String(value));
+  }
+  node.append(...flat(children));
+  return node;
+}
+
+/** @type {(child: Child) => (Node | string)[]} */
+const flat = (child) => (Array.isArray(child) ? child.flatMap(flat) : child ? [child] : []);
+
+/** @param {string} id */
+export const byId = (id) => /** @type {HTMLElement} */ (document.getElementById(id));
+
+/** @param {string} id @param {Child[]} children */
+export const fill = (id, ...children) => byId(id).replaceChildren(...flat(children));
+
+/** Call a function when one of some keys is pressed, except in a text field.
+ * @param {Record<string, () => unknown>} actions */
+export function onKeys(actions) {
+  addEventListener("keydown", (event) => {
+    const isOwn = event.target instanceof HTMLInputElement || event.target === byId("panel");
+    if (isOwn || event.ctrlKey || event.metaKey || event.altKey || !(event.key in actions)) return;
+    event.preventDefault();
+    actions[event.key]();
+  });
+}

@@ -1,0 +1,52 @@
+// The verdict and the list of steps. A row has a number, room for the lanes, and a sentence.
+// The drawing comes from Python, as SVG with no text of the user in it. CSS stretches it over the rows.
+import { byId, el, fill } from "./elements.js";
+
+const MAX_NAME_CHARACTERS = 24; // of all lanes together; longer names are written from top to bottom
+
+/** Show the verdict, the names of the lanes, the steps that were taken, and the footer.
+ * @param {Page} page @param {(count: number) => string} linkTo returns the link to the state after some steps */
+export function showSteps(page, linkTo) {
+  const { title, explanation, cause, remarks, lanes, steps, footer, skipped } = page;
+  /** @param {string} text */
+  const linked = (text) => text.split(/(\bstep \d+)/i)
+    .map((part, index) => (index % 2 ? el("a", { href: linkTo(Number(part.slice(5)) - skipped) }, part) : part));
+  const paragraphs = [explanation, cause ? `The cause: ${cause.text}` : "", ...remarks].filter(Boolean);
+  document.title = `${title} · raftproof`;
+  fill("verdict", el("h1", {}, linked(title)), paragraphs.map((text) => el("p", {}, linked(text))));
+  byId("diagram").style.setProperty("--lane-count", `${lanes.length}`);
+  byId("diagram").style.setProperty("--digits", `${Math.max(2, String(skipped + steps.length).length)}`);
+  byId("lanes").classList.toggle("upright", lanes.some((name) => name.length * lanes.length > MAX_NAME_CHARACTERS));
+  fill("lanes", el("span"), el("span", {}, lanes.map((name) => el("b", { title: name }, name))));
+  fill("steps", steps.map((step, index) => el("li", {}, takenRow(page, step, index + 1, linkTo(index + 1)))));
+  byId("drawing").innerHTML = page.drawing;
+  fill("footer", footer.includes("\n") ? el("details", {}, el("summary", {}, "The full report"), footer) : footer);
+}
+
+/** @param {Page} page @param {NarratedStep} step @param {number} number @param {string} href */
+function takenRow(page, step, number, href) {
+  const notes = step.notes ?? [];
+  return el("a", { href, id: `step-${number}`, class: ["row", step.is_key && "key", notes.length > 0 && "broken"] },
+    el("span", { class: "number" }, `${page.skipped + number}`),
+    el("span"),
+    el("span", { class: "text" }, `${page.lanes[step.lane]} ${step.text} `, notes.map(({ title, text }) =>
+      el("span", { class: "note" }, el("strong", { class: "bad" }, `✗ ${title}${text ? ":" : ""} `), text))));
+}
+
+/** Return the button of a step that could be next.
+ * @param {Page} page @param {NarratedStep} step */
+export function possibleRow(page, step) {
+  return el("button", { class: "row possible", "data-id": step.id },
+    el("span", { class: "number", "aria-hidden": true }, "+"),
+    possibleDrawing(page, step),
+    el("span", { class: "text" }, `${page.lanes[step.lane]} ${step.text} `, (step.notes ?? []).map(({ title }) =>
+      el("strong", { class: "bad" }, `✗ ${title} `))));
+}
+
+/** Return the lanes of a row below the last step.
+ * @param {Page} page @param {NarratedStep} [step] */
+export function possibleDrawing(page, step) {
+  const cell = el("span", { class: "drawing", "aria-hidden": true });
+  cell.innerHTML = `<svg class="idle">${page.idle_lanes}</svg><svg class="option">${step?.drawing ?? ""}</svg>`;
+  return cell;
+}

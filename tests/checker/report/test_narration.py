@@ -1,0 +1,106 @@
+"""The terminal, JSON and the page tell the same story: which entry is lost, and which step is the cause."""
+
+import json
+from dataclasses import replace
+from typing import Any
+
+import pytest
+
+from raftproof import ModelError, Process, Send, Step, System, always, check, describe
+from raftproof.cli.main import main
+from raftproof.raft import Bounds, raft_system
+from raftproof.report.counterexample_file import narrated, recorded
+from raftproof.report.narration.raft import RaftNarrator
+from raftproof.report.steps_text import counterexample_text
+from raftproof.report.web.page import Page, to_json
+from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry
+
+LOST = "Entry 1, the no-op of term 1, was committed in step 5. s1, the leader of term 2, has the no-op of term 2 there."
+CAUSE = (
+    "Raft forbids step 7. "
+    "HandleRequestVote requires that the candidate's log is at least as up to date as the server's."
+)
+
+
+def unwrapped(text: str) -> str:
+    """Return text as one line, after checking its width."""
+    assert max(map(len, text.splitlines())) <= 100, text
+    return " ".join(text.split())
+
+
+def test_every_form_names_the_lost_entry_and_the_cause() -> None:
+    found = lost_entry()
+    narration = narrated(found, BOUNDS, WRONG_VOTE)
+    assert unwrapped(counterexample_text(found, narration)).endswith(f"Step 8: {LOST} Cause: {CAUSE}")
+    document = recorded(found, BOUNDS, WRONG_VOTE, "test")
+    page = json.loads(to_json(Page(narration)))
+    assert document["summary"] == page["explanation"] == LOST
+    assert document["cause"] == page["cause"] == {"step": 7, "text": CAUSE}
+    assert document["events"][6]["sentence"] == "s2 votes for s1 in term 2"
+
+
+def test_details_are_shown_for_faulty_steps_and_on_request_for_all() -> None:
+    found = lost_entry()
+    narration = narrated(found, BOUNDS, WRONG_VOTE)
+    assert counterexample_text(found, narration).count("receives") == 2
+    assert counterexample_text(found, narration, details=True).count("receives") == 6
+
+
+@pytest.mark.parametrize("bounds", [{}, BOUNDS.to_dict()], ids=["without bounds", "with bounds"])
+def test_describe_explains_the_raft_model(bounds: dict[str, Any]) -> None:
+    result = check(raft_system(Bounds(servers=1, terms=1)), [], mode="reference")
+    text = describe(replace(result, counterexample=lost_entry(), bounds=bounds))
+    assert unwrapped(text).endswith(f"Step 8: {LOST} Cause: {CAUSE}")
+
+
+def test_describe_does_not_blame_the_smaller_quorum_of_a_cluster_with_spares() -> None:
+    system = raft_system(Bounds(servers=1, spares=2, changes=1))
+    result = check(system, [always("No leader", lambda node: node.server.role.value != "leader")], mode="reference")
+    assert "becomes leader" in describe(result)
+    assert "forbids" not in describe(result)
+
+
+def test_a_property_that_cannot_judge_a_state_does_not_hide_the_violation() -> None:
+    def broken(_: Any) -> bool:
+        raise ModelError("cannot judge")
+
+    narration = RaftNarrator(BOUNDS, properties=[always("Other", broken)]).counterexample(lost_entry())
+    assert narration.title == "Step 8 breaks Leader Completeness"
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "check --mode reference --mutant half-rounded-down --terms 1",
+        "simulate --mutant half-rounded-down --seed 1 --servers 3",
+        "mutants half-rounded-down",
+    ],
+)
+def test_commands_explain_within_100_columns(command: str, capsys: pytest.CaptureFixture[str]) -> None:
+    main(command.split())
+    out = capsys.readouterr().out
+    below_the_table = out[out.find("Refused at") :] if command.startswith("mutants") else out
+    assert "requires that a quorum" in unwrapped(below_the_table)
+
+
+class Verbose(Process):
+    def initial(self, pid: int) -> str:
+        return ""
+
+    def inputs(self, state: str) -> list[str]:
+        return ["hears " + "much " * 40]
+
+    def step(self, state: str, input: Any) -> Step:
+        return Step("x" * 250, [Send(0, tuple(range(60)))])
+
+
+def test_long_values_of_own_models_wrap_and_stay_whole() -> None:
+    silent = always("Silent " * 20, lambda state: not state, explain=lambda state: "too long " * 30)
+    text = unwrapped(describe(check(System([Verbose()]), [silent], mode="reference")))
+    assert "x" * 250 in text.replace(" ", "")
+    assert f"sends {tuple(range(60))} to p0" in text
+
+
+def test_one_state_is_not_plural() -> None:
+    result = check(System([Verbose()]), [always("Never", lambda state: False)], mode="reference")
+    assert "explored  1 state (" in describe(replace(result, states=1))
