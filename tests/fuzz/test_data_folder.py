@@ -7,20 +7,20 @@ from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Folder
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.snapshots import Snapshots
-from raftproof.torture.simulated.file_system import PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.server.storage import folders
 from tests.support.fuzzing import fuzz
 
 PATH = Path("/data")
 
 
-def opened(system: PowerSystem) -> Folder:
+def opened(system: MemoryFileSystem) -> Folder:
     return folders.opened(PATH, system=system)
 
 
-def example() -> PowerSystem:
+def example() -> MemoryFileSystem:
     """Return a folder whose log begins with a snapshot, and goes on."""
-    system = PowerSystem()
+    system = MemoryFileSystem()
     folder = opened(system)
     name = Snapshots(Files(system), PATH / "snapshots").save(3, iter([b"state" * 100]))
     folder._snapshots.names.add(name)

@@ -14,7 +14,7 @@ from raftimpl.server.storage.wal import (
     encode_record,
     record_at,
 )
-from raftproof.torture.simulated.file_system import PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.server.storage.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
 from tests.impl.server.storage.writes import some_writes
 from tests.support.extreme_numbers import with_extreme_numbers
@@ -23,7 +23,7 @@ from tests.support.fuzzing import fuzz
 SEGMENT = str(FOLDER / "0001.wal")
 
 
-def synced_log(writes: int) -> PowerSystem:
+def synced_log(writes: int) -> MemoryFileSystem:
     """Return a log of one segment, all of which is synced."""
     system = empty_log()
     log = opened(system)
@@ -35,16 +35,16 @@ def synced_log(writes: int) -> PowerSystem:
     return system
 
 
-def opened(system: PowerSystem) -> WriteAheadLog:
+def opened(system: MemoryFileSystem) -> WriteAheadLog:
     return WriteAheadLog(Files(system), FOLDER, SYNCED, IDENTITY)
 
 
-def load(system: PowerSystem, segment: bytes) -> DurableState:
+def load(system: MemoryFileSystem, segment: bytes) -> DurableState:
     system.put(SEGMENT, segment)
     return opened(system).recovered.durable
 
 
-def load_the_same(system: PowerSystem, expected: DurableState, segment: bytes) -> None:
+def load_the_same(system: MemoryFileSystem, expected: DurableState, segment: bytes) -> None:
     assert load(system, segment) == expected
 
 

@@ -123,8 +123,10 @@ def layout(tables: dict[str, list[Row]]) -> list[str]:
 
 
 def wrap(text: str, first_indent: str = "", indent: str = "") -> str:
-    """Wrap text at spaces only: the name of an option must stay on one line."""
-    return textwrap.fill(text, WIDTH, initial_indent=first_indent, subsequent_indent=indent, break_on_hyphens=False)
+    """Wrap text at spaces, but not within the name of an option, nor after "[default:"."""
+    joined = text.replace("[default: ", "[default:\N{NO-BREAK SPACE}")
+    lines = textwrap.fill(joined, WIDTH, initial_indent=first_indent, subsequent_indent=indent, break_on_hyphens=False)
+    return lines.replace("\N{NO-BREAK SPACE}", " ")
 
 
 def paragraphs(*texts: str) -> str:

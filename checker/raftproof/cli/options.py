@@ -29,10 +29,10 @@ class OptionGroup(NamedTuple):
 
 
 SUBJECT = OptionGroup("Rules and properties")
-CLUSTER = OptionGroup("Bounds: the cluster")
-EVENTS = OptionGroup("Bounds: how often each event may happen")
-FEATURES = OptionGroup("Bounds: features")
-NETWORK = OptionGroup("Bounds: the network")
+CLUSTER = OptionGroup("Bounds on the cluster")
+EVENTS = OptionGroup("Bounds on the number of events")
+FEATURES = OptionGroup("Bounds on the features")
+NETWORK = OptionGroup("Bounds on the network")
 LIMITS = OptionGroup("Limits")
 PARALLEL = OptionGroup("Parallel work")
 OUTPUT = OptionGroup("Output")

@@ -1,1 +1,12 @@
-"""Test clusters of complete servers under faults."""
+"""Test clusters of complete servers under faults, as Jepsen does.
+
+`raftproof check` finds bugs in the core of Raft. This package finds bugs around it: in storage, restarts, membership,
+leases and watches. Start reading at `runs.py`. In a run,
+
+1. `nemesis` draws a schedule of faults from a seed,
+2. a cluster suffers them, in virtual time (`simulated`) or as real processes (`processes`),
+3. meanwhile the clients of `workload` send `requests`, and record a history,
+4. the faults end, and `checks` judges the history, the servers' trace (`trace_merge`) and their stores.
+
+`series` repeats this with further seeds. `mutants` has broken servers, which show that the checks find bugs.
+"""

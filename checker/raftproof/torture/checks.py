@@ -21,52 +21,58 @@ T = TypeVar("T")
 
 
 class Finding(NamedTuple):
-    """A failed check. `is_inconclusive`: the check could neither confirm nor exclude a violation."""
+    """A check that did not pass."""
 
-    judge: str
-    what: str
+    check: str
+    """The name of the check, as in docs/guides/torture.md."""
+    text: str
     is_inconclusive: bool = False
+    """The check could neither confirm nor exclude a violation."""
 
 
-HISTORY, TRACE, FAULTS = "history.jsonl", "trace.jsonl", "faults.txt"
-"""The files of a run."""
-
-LOG = "servers.log"
+# The files of a run
+HISTORY_FILE = "history.jsonl"
+TRACE_FILE = "trace.jsonl"
+FAULTS_FILE = "faults.txt"
+LOG_FILE = "servers.log"
 """In a simulated run: the logs of all servers, the faults and the calls of operators, in virtual time."""
 
 
-async def remaining(problem: Callable[[], Awaitable[T]], timeout_s: float) -> T:
-    """Wait until there is no problem; return the one that remains after the timeout."""
+async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float) -> T:
+    """Call `problem` until it returns a false value, or until the timeout. Return its last value."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + timeout_s
-    while (found := await problem()) and loop.time() < deadline:
+    found = await problem()
+    while found and loop.time() < deadline:
         await asyncio.sleep(POLL_INTERVAL_S)
+        found = await problem()
     return found
 
 
 def judge_files(folder: Path) -> Iterator[Finding]:
     """Judge the trace of the servers, then the history of the clients, in a folder."""
     try:
-        trace = judge_trace(folder / TRACE)
+        trace = judge_trace(folder / TRACE_FILE)
     except FormatError as error:
         yield Finding("trace", f"contradictory trace: {error}")
     else:
         if not trace.is_accepted:
             yield Finding("trace", str(trace), trace.verdict == "inconclusive")
-    history = judge_history(folder / HISTORY, format="json", model="etcd")
+    history = judge_history(folder / HISTORY_FILE, format="json", model="etcd")
     if not history.is_accepted:
         yield Finding("history", str(history), history.verdict == "inconclusive")
 
 
 def store_findings(machines: Sequence[Machine], history: HistoryRecorder) -> Iterator[Finding]:
     """Yield the differences between the servers' state machines after a run, then the lost writes and wrong reads."""
-    for what, values in (
-        ("hashes of the stores", [machine.store.hash() for machine in machines]),
-        ("revisions", [machine.store.revision for machine in machines]),
-        ("sessions", [sorted(machine.sessions.items()) for machine in machines]),
-    ):
+    compared: dict[str, Sequence[object]] = {
+        "hashes of the stores": [machine.store.hash() for machine in machines],
+        "revisions": [machine.store.revision for machine in machines],
+        "sessions": [sorted(machine.sessions.items()) for machine in machines],
+    }
+    for name, values in compared.items():
         if any(value != values[0] for value in values):
-            yield Finding("stores", f"the {what} differ at the end: {values}")
+            yield Finding("stores", f"the {name} differ at the end: {values}")
     if machines:
         store = max(machines, key=lambda machine: machine.applied_index).store
         yield from missing_writes(history.successful, store)
@@ -76,13 +82,20 @@ def store_findings(machines: Sequence[Machine], history: HistoryRecorder) -> Ite
 def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> Iterator[Finding]:
     """Yield the first acknowledged write that the store does not have at the acknowledged revision."""
     for write in acknowledged:
-        if written := written_keys(write.operation, write.result):
-            events = dict(store.changes(write.revision, 1)).get(write.revision, ())
-            stored = {e.kv.key.decode(): None if e.is_deletion else e.kv.value.decode() for e in events}
-            if not written.items() <= stored.items():
-                what = f"line {write.line} of the history: write of {written} at revision {write.revision}"
-                yield Finding("acknowledged writes", f"{what} was acknowledged; the store has: {stored or 'nothing'}")
-                return
+        written = written_keys(write.operation, write.result)
+        if not written:
+            continue
+        stored = changes_at(store, write.revision)
+        if not written.items() <= stored.items():
+            subject = f"line {write.line} of the history: write of {written} at revision {write.revision}"
+            yield Finding("acknowledged writes", f"{subject} was acknowledged; the store has: {stored or 'nothing'}")
+            return
+
+
+def changes_at(store: Store, revision: int) -> dict[str, str | None]:
+    """Return the keys that a revision has written, with their values; None for a deletion."""
+    events = dict(store.changes(revision, 1)).get(revision, ())
+    return {event.kv.key.decode(): None if event.is_deletion else event.kv.value.decode() for event in events}
 
 
 def wrong_reads(history: HistoryRecorder, store: Store) -> Iterator[Finding]:
@@ -97,6 +110,6 @@ def wrong_reads(history: HistoryRecorder, store: Store) -> Iterator[Finding]:
         except RequestError as error:
             stored = error.text
         if stored != read.result:
-            what = f"line {read.line} of the history: read at revision {read.revision} returned {read.result}"
-            yield Finding("reads of the past", f"{what}; the store had: {stored}")
+            subject = f"line {read.line} of the history: read at revision {read.revision} returned {read.result}"
+            yield Finding("reads of the past", f"{subject}; the store had: {stored}")
             return

@@ -23,7 +23,7 @@ from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.rules import split_name, variant_named
 
 
-class Mutant(NamedTuple):
+class ServerMutant(NamedTuple):
     """A broken server: the name, and the class that replaces a correct one. Its docstring is the description."""
 
     name: str
@@ -37,8 +37,9 @@ class Mutant(NamedTuple):
     def build(self) -> Build:
         """The classes of the server. With a wrong rule in the core, the server does not check itself."""
         if issubclass(self.broken, Raft):
-            return Build(raft=self.broken, node=Unwatched)
-        return Build._make(self.broken if issubclass(self.broken, correct) else correct for correct in Build())
+            return Build(raft=self.broken, node=UncheckedNode)
+        classes = [self.broken if issubclass(self.broken, correct) else correct for correct in Build()]
+        return Build._make(classes)
 
 
 class ReordersOutputs(Node):
@@ -48,7 +49,7 @@ class ReordersOutputs(Node):
 
     def _step(self, input: Input, clock: int = 0) -> None:
         super()._step(input, clock)
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
         later = [output for output in outputs if not isinstance(output, self.early)]
         self._outputs = [output for output in outputs if isinstance(output, self.early)]
         self._execute_outputs()
@@ -56,7 +57,7 @@ class ReordersOutputs(Node):
 
 
 class SendsBeforeSync(ReordersOutputs):
-    """Messages are sent before the state that they promise is fsynced."""
+    """Messages are sent before the state that they report is fsynced."""
 
     early = (Send,)
 
@@ -163,7 +164,7 @@ class NotifiesNoWatches(Node):
         pass
 
 
-# Faults in membership and recovery that this server once had
+# Bugs in membership and recovery that this server once had
 
 
 class ForgetsCommitIndex(Folder):
@@ -221,7 +222,7 @@ class AppendsStaleChanges(Node):
         return False
 
 
-class Unwatched(Node):
+class UncheckedNode(Node):
     """A server without its built-in checks, so that the checks of torture must find the bug."""
 
     require = staticmethod(lambda before, step: None)
@@ -250,15 +251,14 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
 }
 """Mutants of the code around the core."""
 
-MUTANTS = {name: Mutant(name, broken) for name, broken in DRIVER_MUTANTS.items()} | {
-    name: Mutant(name, mutant.variant) for name, mutant in CORE_MUTANTS.items()
-}
+MUTANTS = {name: ServerMutant(name, broken) for name, broken in DRIVER_MUTANTS.items()}
+MUTANTS |= {name: ServerMutant(name, mutant.variant) for name, mutant in CORE_MUTANTS.items()}
 
 
-def mutant_named(name: str) -> Mutant:
+def mutant_named(name: str) -> ServerMutant:
     """Return the mutant or the own rules with that name. Raises UsageError for an unknown name."""
     if split_name(name)[1]:
-        return Mutant(name, variant_named(name))
+        return ServerMutant(name, variant_named(name))
     if name not in MUTANTS:
         raise unknown_name("mutant", name, MUTANTS, "raftproof torture --mutant list prints all names")
     return MUTANTS[name]

@@ -1,6 +1,10 @@
-"""Random schedules of faults."""
+"""Random schedules of faults.
 
-from collections.abc import Callable, Mapping
+A schedule is drawn before the run. So a failing run can be repeated with only its first faults.
+"""
+
+from collections.abc import Awaitable, Callable, Mapping
+from itertools import product
 from random import Random
 from typing import Any, NamedTuple
 
@@ -10,31 +14,39 @@ Link = tuple[int, int]
 LEADER = -1
 """The victim of a fault that affects the current leader."""
 
+EARLIEST_START_S = 0.5
+MIN_DURATION_S = 0.1
+MAX_DURATION_S = 2.5
+
 
 class Fault(NamedTuple):
-    """A fault that starts at the time `at` and lasts for some seconds.
-
-    `victim` and `other` are servers. The meaning of `amount`, a number between 0 and 1, depends on the kind of fault.
-    """
+    """A fault of a schedule. All kinds have the same fields, and each ignores those that it does not need."""
 
     at: float
+    """Its start, in seconds since the start of the run."""
     kind: str
     victim: int
+    """The position of the affected server in the cluster, or LEADER."""
     other: int
+    """A second server, such as the other end of a link."""
     seconds: float
+    """Its duration."""
     amount: float
+    """A random number from 0 to 1. Each kind derives its strength or its variant from it."""
 
     def __str__(self) -> str:
         victim = "the leader" if self.victim == LEADER else f"s{self.victim}"
         return f"{self.at:.2f} s: {self.kind} ({victim}, s{self.other}; {self.seconds:.2f} s, {self.amount:.2f})"
 
     def aimed(self, leader: int | None, servers: int) -> "Fault":
-        """Return the fault with different servers as `victim` and `other`, if there are two."""
+        """Return the fault for the cluster as it is now: `victim` and `other` are different servers, if it has two."""
         other = self.other % servers  # the cluster may have shrunk
         victim = self.victim % servers
         if self.victim == LEADER:
             victim = other if leader is None else leader
-        return self._replace(victim=victim, other=other if other != victim else (victim + 1) % servers)
+        if other == victim:
+            other = (victim + 1) % servers
+        return self._replace(victim=victim, other=other)
 
     def links(self, servers: int) -> set[Link]:
         """Return the links that a network fault affects, by default all from and to the victim."""
@@ -50,23 +62,33 @@ class Fault(NamedTuple):
                 others = [server for server in range(servers) if server != self.victim]
                 group.update(others[: int(self.amount * len(others))])
         rest = set(range(servers)) - group
-        return {link for one in group for other in rest for link in ((one, other), (other, one))}
+        return {*product(group, rest), *product(rest, group)}
 
 
-Kinds = Mapping[str, tuple[int, Callable[[Any, Fault], Any]]]
-"""The kinds of faults: the weight of each in the random choice, and a function that starts the fault and ends it."""
+class FaultKind(NamedTuple):
+    """A kind of faults."""
+
+    weight: int
+    """Its relative frequency in schedules."""
+    inject: Callable[[Any, Fault], Awaitable[None]]
+    """Takes the cluster and a fault. It starts the fault, waits for its duration, and ends it."""
 
 
-def schedule(name: str, servers: int, seconds: float, faults: int, kinds: Kinds) -> tuple[Fault, ...]:
+FaultKinds = Mapping[str, FaultKind]
+
+
+def schedule(seed: str, servers: int, seconds: float, faults: int, kinds: FaultKinds) -> tuple[Fault, ...]:
     """Return random faults within `seconds`, in order of time."""
-    random = Random(f"{name}/faults")
-    times = sorted(random.uniform(0.5, seconds) for _ in range(faults))
+    random = Random(f"{seed}/faults")
+    times = sorted(random.uniform(EARLIEST_START_S, seconds) for _ in range(faults))
+    weights = [kind.weight for kind in kinds.values()]
     drawn = []
     for at in times:
         victim = random.randrange(servers)
         other = random.choice([server for server in range(servers) if server != victim] or [victim])
         aims_at_leader = random.random() < 0.5
-        kind = random.choices(list(kinds), [weight for weight, _ in kinds.values()])[0]
-        duration, amount = random.uniform(0.1, 2.5), random.random()
+        kind = random.choices(list(kinds), weights)[0]
+        duration = random.uniform(MIN_DURATION_S, MAX_DURATION_S)
+        amount = random.random()
         drawn.append(Fault(at, kind, LEADER if aims_at_leader else victim, other, duration, amount))
     return tuple(drawn)

@@ -11,6 +11,8 @@ KEYS = ("key/a", "key/b", "key/c", "key/d")
 """There are few keys, so that clients conflict."""
 
 PREFIX = "key/"
+PREFIX_END = "key0"
+"""The first key after all keys with the prefix."""
 
 SIGNS = {
     "=": CompareResult.EQUAL,
@@ -43,7 +45,7 @@ def get(key: str, is_stale: bool = False) -> ClientOperation:
 
 
 def get_all(is_stale: bool = False) -> ClientOperation:
-    request = Range(PREFIX.encode(), PREFIX.encode()[:-1] + b"0", serializable=is_stale)
+    request = Range(PREFIX.encode(), PREFIX_END.encode(), serializable=is_stale)
     return ClientOperation("list", PREFIX, None, request)
 
 
@@ -57,8 +59,10 @@ def delete(key: str) -> ClientOperation:
 
 def compare_and_set(key: str, old: str | None, new: str) -> ClientOperation:
     """Write a key if it has the value `old`, or if it does not exist (None)."""
-    target, operand = (CompareTarget.CREATE, 0) if old is None else (CompareTarget.VALUE, old.encode())
-    condition = Compare(CompareResult.EQUAL, target, key.encode(), operand)
+    if old is None:  # the create revision of a missing key is 0
+        condition = Compare(CompareResult.EQUAL, CompareTarget.CREATE, key.encode(), 0)
+    else:
+        condition = Compare(CompareResult.EQUAL, CompareTarget.VALUE, key.encode(), old.encode())
     return ClientOperation("cas", key, [old, new], Txn((condition,), (Put(key.encode(), new.encode()),), ()))
 
 
@@ -66,9 +70,9 @@ def txn(condition: Json, success: list[Json], failure: list[Json]) -> ClientOper
     """Return a transaction that is given in the form of histories."""
     operand = condition["value"].encode() if condition["target"] == "value" else condition["value"]
     compare = Compare(SIGNS[condition["sign"]], TARGETS[condition["target"]], condition["key"].encode(), operand)
-    done, otherwise = (tuple(map(inner_request, branch)) for branch in (success, failure))
+    request = Txn((compare,), tuple(map(inner_request, success)), tuple(map(inner_request, failure)))
     value = {"compare": [condition], "success": success, "failure": failure}
-    return ClientOperation("txn", None, value, Txn((compare,), done, otherwise))
+    return ClientOperation("txn", None, value, request)
 
 
 def inner_request(one: Json) -> Any:
@@ -81,13 +85,18 @@ def inner_request(one: Json) -> Any:
     return delete(one["key"]).request
 
 
-def random_txn(random: Random, value: Callable[[], str]) -> ClientOperation:
-    """Compare a random key, then read, write or delete one or two keys. `value` returns unique values."""
+def random_txn(random: Random, new_value: Callable[[], str]) -> ClientOperation:
+    """Compare a random key, then read, write or delete one or two keys. `new_value` returns unique values."""
 
     def branch() -> list[Json]:
         keys = random.sample(KEYS, random.randint(1, 2))  # etcd refuses to write a key twice
-        chosen = [(random.choice(("get", "put", "put", "delete")), key) for key in keys]
-        return [{"f": f, "key": key, **({"value": value()} if f == "put" else {})} for f, key in chosen]
+        operations = []
+        for key in keys:
+            operation = {"f": random.choice(("get", "put", "put", "delete")), "key": key}
+            if operation["f"] == "put":
+                operation["value"] = new_value()
+            operations.append(operation)
+        return operations
 
     target = random.choice(("version", "mod_revision", "create_revision"))
     sign = random.choice(tuple(SIGNS))
@@ -95,7 +104,7 @@ def random_txn(random: Random, value: Callable[[], str]) -> ClientOperation:
     return txn({"key": random.choice(KEYS), "target": target, "sign": sign, "value": number}, branch(), branch())
 
 
-def record(kv: KeyValue | None) -> Json:
+def kv_json(kv: KeyValue | None) -> Json:
     """Return a key-value pair in the form of histories."""
     if kv is None:
         return None
@@ -111,17 +120,18 @@ def result_of(function: str, value: Json, response: Any) -> Json:
     """Return the response to an operation in the form of histories."""
     match function:
         case "get":
-            return record(next(iter(response.kvs), None))
+            return kv_json(next(iter(response.kvs), None))
         case "list":
-            return [{"key": kv.key.decode(), **record(kv)} for kv in response.kvs]
+            return [{"key": kv.key.decode(), **kv_json(kv)} for kv in response.kvs]
         case "put":
-            return {"previous": record(response.prev_kv)}
+            return {"previous": kv_json(response.prev_kv)}
         case "delete":
-            return {"deleted": response.deleted, "previous": record(next(iter(response.prev_kvs), None))}
+            return {"deleted": response.deleted, "previous": kv_json(next(iter(response.prev_kvs), None))}
         case "cas":
             return response.succeeded
-    branch = zip(value["success" if response.succeeded else "failure"], response.responses, strict=True)
-    return {"succeeded": response.succeeded, "responses": [result_of(one["f"], None, answer) for one, answer in branch]}
+    branch = value["success" if response.succeeded else "failure"]  # a transaction
+    results = [result_of(one["f"], None, inner) for one, inner in zip(branch, response.responses, strict=True)]
+    return {"succeeded": response.succeeded, "responses": results}
 
 
 def written_keys(operation: ClientOperation, result: Json) -> dict[str, str | None]:

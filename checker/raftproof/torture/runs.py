@@ -16,15 +16,24 @@ from random import Random
 
 from raftimpl.server.process import Build
 from raftproof.raft.rules import variant_options
-from raftproof.torture.checks import FAULTS, HISTORY, LOG, TRACE, Finding, judge_files, remaining, store_findings
-from raftproof.torture.mutants import Mutant
+from raftproof.torture.checks import (
+    FAULTS_FILE,
+    HISTORY_FILE,
+    LOG_FILE,
+    TRACE_FILE,
+    Finding,
+    judge_files,
+    poll_until_gone,
+    store_findings,
+)
+from raftproof.torture.mutants import ServerMutant
 from raftproof.torture.nemesis import Fault, schedule
-from raftproof.torture.processes import cluster as real_cluster
 from raftproof.torture.processes.cluster import RealCluster
+from raftproof.torture.processes.faults import FAULT_KINDS as REAL_FAULT_KINDS
 from raftproof.torture.requests import get_all
 from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.cluster import VirtualCluster
-from raftproof.torture.simulated.faults import FAULT_KINDS
+from raftproof.torture.simulated.faults import FAULT_KINDS as SIMULATED_FAULT_KINDS
 from raftproof.torture.simulated.operators import SPARES
 from raftproof.torture.simulated.server import logging_to
 from raftproof.torture.trace_merge import count_events, merge_traces
@@ -46,57 +55,61 @@ REAL_SECONDS_PER_FAULT = 2.0
 
 @dataclass(frozen=True)
 class Plan:
-    """The parameters of a run: simulated, or of so many `seconds` with real processes.
-
-    `faults` limits a simulated run to the first faults of its schedule. It changes no other random choice.
-    """
+    """The parameters of a run."""
 
     seed: int
     servers: int = 3
-    mutant: Mutant | None = None
+    mutant: ServerMutant | None = None
     seconds: float | None = None
+    """The duration of a run with real processes; None for a simulated run."""
     faults: int | None = None
+    """Limits a simulated run to the first faults of its schedule. It changes no other random choice."""
 
     @property
-    def name(self) -> str:
-        """The seed of all random choices."""
+    def random_seed(self) -> str:
+        """The text from which all random choices derive."""
         return f"{self.seed}/{self.servers}"
 
     @property
     def schedule(self) -> tuple[Fault, ...]:
         if self.seconds is None:
             servers = self.servers + SPARES
-            return schedule(self.name, servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, FAULT_KINDS)[: self.faults]
+            whole = schedule(self.random_seed, servers, VIRTUAL_SECONDS, FAULTS_PER_SIMULATION, SIMULATED_FAULT_KINDS)
+            return whole[: self.faults]
         faults = max(1, int(self.seconds / REAL_SECONDS_PER_FAULT))
-        return schedule(self.name, self.servers, self.seconds, faults, real_cluster.FAULT_KINDS)
+        return schedule(self.random_seed, self.servers, self.seconds, faults, REAL_FAULT_KINDS)
 
     @property
     def command(self) -> tuple[str, ...]:
         """The command that repeats the run."""
-        seed, servers = ("--seed", str(self.seed)), ("--servers", str(self.servers))
-        mutant = variant_options(self.mutant.name) if self.mutant else ()
+        seed = ["--seed", str(self.seed)]
+        cluster = ["--servers", str(self.servers)]
+        if self.mutant:
+            cluster += variant_options(self.mutant.name)
         if self.seconds is not None:
-            return ("raftproof", "torture", *seed, "--seconds", f"{self.seconds:g}", *servers, *mutant)
+            return ("raftproof", "torture", *seed, "--seconds", f"{self.seconds:g}", *cluster)
         faults = () if self.faults in (None, FAULTS_PER_SIMULATION) else ("--faults", str(self.faults))
-        return ("raftproof", "torture", "--simulated", *seed, "--runs", "1", *servers, *mutant, *faults)
+        return ("raftproof", "torture", "--simulated", *seed, "--runs", "1", *cluster, *faults)
 
 
 @dataclass(frozen=True)
 class TortureRun:
-    """A run of a cluster under faults. Its history, trace and faults are files in `folder`.
-
-    `repeat` is the command that repeats it. `operations` counts client requests by function, `outcomes` their outcomes
-    (ok, fail, or info for unknown), `faults` the faults by kind, and `counts` events of the servers.
-    """
+    """The result of a run."""
 
     seed: int
     repeat: tuple[str, ...]
+    """The command that repeats it."""
     folder: Path
+    """The place of its history, its trace, its list of faults, and its logs."""
     findings: Sequence[Finding]
     operations: Counter[str]
+    """The requests of clients, by function."""
     outcomes: Counter[str]
+    """The requests by outcome, in Jepsen's words: ok, fail, or info for unknown."""
     faults: Counter[str]
+    """The faults by kind."""
     counts: Counter[str]
+    """Events of the servers, such as crashes and elections. They show that the faults had an effect."""
     seconds: float = 0.0
 
     @property
@@ -128,32 +141,36 @@ def torture(plan: Plan, folder: Path, max_findings: int | None = None) -> Tortur
 
 def with_fewest_faults(plan: Plan, folder: Path) -> TortureRun:
     """Repeat a simulated violation with as few of the first faults as possible, found by bisection."""
-    fewest, most = -1, len(plan.schedule)
-    while fewest + 1 < most:
-        tried = (fewest + most) // 2
-        is_violated = torture(replace(plan, faults=tried), folder, max_findings=1).verdict == "violated"
-        fewest, most = (fewest, tried) if is_violated else (tried, most)
-    return torture(replace(plan, faults=most), folder)
+    too_few = -1
+    enough = len(plan.schedule)
+    while too_few + 1 < enough:
+        tried = (too_few + enough) // 2
+        if torture(replace(plan, faults=tried), folder, max_findings=1).verdict == "violated":
+            enough = tried
+        else:
+            too_few = tried
+    return torture(replace(plan, faults=enough), folder)
 
 
 async def simulate(plan: Plan, folder: Path) -> TortureRun:
-    with logging_to(folder / LOG):
+    with logging_to(folder / LOG_FILE):
         return await run_cluster(plan, folder)
 
 
 async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     """Run a cluster with clients and faults; check that it recovers; write the files of the run."""
     loop = asyncio.get_running_loop()
-    history, faults = HistoryRecorder(loop.time), plan.schedule
+    history = HistoryRecorder(loop.time)
+    faults = plan.schedule
     cluster: VirtualCluster | RealCluster
     if plan.seconds is None:
         build = plan.mutant.build if plan.mutant else Build()
-        cluster = VirtualCluster(plan.name, plan.servers, build, history, FAULT_KINDS)
+        cluster = VirtualCluster(plan.random_seed, plan.servers, build, history, SIMULATED_FAULT_KINDS)
     else:
-        cluster = RealCluster(folder, plan.servers, plan.mutant and plan.mutant.name)
+        cluster = RealCluster(folder, plan.servers, plan.mutant.name if plan.mutant else None, REAL_FAULT_KINDS)
 
     def client(number: int) -> Client:
-        return Client(number, Random(f"{plan.name}/client {number}"), cluster, history)
+        return Client(number, Random(f"{plan.random_seed}/client {number}"), cluster, history)
 
     try:
         await cluster.begin()
@@ -168,18 +185,18 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
     trace = list(merge_traces(parts, cluster.names[: plan.servers], " ".join(plan.command)))
     cluster.counts.update(count_events(trace))
-    (folder / HISTORY).write_bytes(b"".join(history.lines))
-    (folder / TRACE).write_bytes(b"".join(trace))
-    (folder / FAULTS).write_text("".join(f"{fault}\n" for fault in faults), encoding="utf-8")
+    (folder / HISTORY_FILE).write_bytes(b"".join(history.lines))
+    (folder / TRACE_FILE).write_bytes(b"".join(trace))
+    (folder / FAULTS_FILE).write_text("".join(f"{fault}\n" for fault in faults), encoding="utf-8")
     return TortureRun(
-        plan.seed,
-        plan.command,
-        folder,
-        [*cluster.findings, *findings, *store_findings(machines, history)],
-        history.functions,
-        history.outcomes,
-        Counter(fault.kind for fault in faults),
-        cluster.counts,
+        seed=plan.seed,
+        repeat=plan.command,
+        folder=folder,
+        findings=[*cluster.findings, *findings, *store_findings(machines, history)],
+        operations=history.functions,
+        outcomes=history.outcomes,
+        faults=Counter(fault.kind for fault in faults),
+        counts=cluster.counts,
     )
 
 
@@ -188,7 +205,7 @@ async def recovery_findings(cluster: VirtualCluster | RealCluster, client: Clien
     await cluster.heal()
     timeout_s = cluster.recovery_timeout_s
     for server in range(cluster.servers):
-        if await remaining(partial(client.fails_to_write, server), timeout_s):
+        if await poll_until_gone(partial(client.fails_to_write, server), timeout_s):
             yield Finding(
                 "liveness", f"after {timeout_s:g} s without faults no write succeeds at {cluster.name_of(server)}"
             )
@@ -196,9 +213,11 @@ async def recovery_findings(cluster: VirtualCluster | RealCluster, client: Clien
         if await client.perform(get_all(), server) is None:
             yield Finding("liveness", f"no read succeeds at {cluster.name_of(server)}")
             return
-    if leases := await remaining(cluster.leases, timeout_s):
+    leases = await poll_until_gone(cluster.leases, timeout_s)
+    if leases:
         yield Finding("leases", f"leases {leases} did not expire without keep-alive requests")
-    if indexes := await remaining(cluster.different_indexes, timeout_s):
+    indexes = await poll_until_gone(cluster.different_indexes, timeout_s)
+    if indexes:
         yield Finding("stores", f"the servers do not reach the same applied index: {indexes}")
-    for server in range(cluster.servers):
+    for server in range(cluster.servers):  # these reads put the final state of each server into the history
         await client.perform(get_all(), server)

@@ -24,8 +24,10 @@ def merge_traces(parts: Sequence[Iterable[bytes]], names: Sequence[str], source:
     Raises msgspec.DecodeError for an invalid line. The last line of a file may be torn; it is left out.
     """
     yield msgspec.json.encode(trace.header(names, source=source)) + b"\n"
-    survived = [[(line.clock, server, line.step) for line in durable_lines(part)] for server, part in enumerate(parts)]
-    for _, _, step in merge(*survived):
+    steps_by_server = []
+    for server, part in enumerate(parts):
+        steps_by_server.append([(line.clock, server, line.step) for line in durable_lines(part)])
+    for _clock, _server, step in merge(*steps_by_server):
         yield bytes(step) + b"\n"
 
 
@@ -37,6 +39,7 @@ def durable_lines(part: Iterable[bytes]) -> list[Line]:
             break
         line = DECODER.decode(text)
         if START in bytes(line.step)[:64]:  # the fields of a step have a fixed order
+            # A start says how many log records the server has recovered. Steps that needed more are undone.
             while kept and kept[-1].records > line.records:
                 kept.pop()
         kept.append(line)
@@ -44,13 +47,17 @@ def durable_lines(part: Iterable[bytes]) -> list[Line]:
 
 
 def count_events(trace: Iterable[bytes]) -> Counter[str]:
+    """Return the number of steps, of elections won, and of snapshots received in a merged trace."""
     counts: Counter[str] = Counter()
     roles: dict[str, str] = {}
     for step in map(msgspec.json.decode, trace):
-        if "state" in step:  # not the header
-            server, role = step["server"], step["state"]["role"]
-            counts["steps"] += 1
-            counts["elections won"] += role == "leader" != roles.get(server)
-            counts["snapshots received"] += step.get("message", {}).get("type") == "InstallSnapshot"
-            roles[server] = role
+        if "state" not in step:  # the header
+            continue
+        role = step["state"]["role"]
+        becomes_leader = role == "leader" and roles.get(step["server"]) != "leader"
+        receives_snapshot = step.get("message", {}).get("type") == "InstallSnapshot"
+        counts["steps"] += 1
+        counts["elections won"] += int(becomes_leader)
+        counts["snapshots received"] += int(receives_snapshot)
+        roles[step["server"]] = role
     return counts

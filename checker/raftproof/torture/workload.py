@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from random import Random
 from typing import Any, NamedTuple, Protocol
 
@@ -18,6 +18,8 @@ HEADER = msgspec.json.encode({"schema": "raftproof/history/1"}) + b"\n"
 
 MAX_LEASES = 4
 """Leases that a client creates."""
+
+LEASE_TTL_S = 2
 
 
 class RefusedError(Exception):
@@ -62,7 +64,7 @@ class HistoryRecorder:
         self.functions: Counter[str] = Counter()
         self._values = 0
 
-    def value(self) -> str:
+    def new_value(self) -> str:
         """Return a new unique value."""
         self._values += 1
         return f"v{self._values}"
@@ -80,9 +82,10 @@ class HistoryRecorder:
         """Record a failed operation, or one of unknown outcome."""
         self._add(outcome, process, operation, error=str(error))
 
-    def _add(self, what: Any, process: int | str, operation: ClientOperation, **more: Any) -> None:
-        self.outcomes[what] += what != "invoke"
-        event = JsonEvent(what, process, operation.function, operation.key, **more, time=round(self._time(), 6))
+    def _add(self, event_type: Any, process: int | str, operation: ClientOperation, **more: Any) -> None:
+        if event_type != "invoke":
+            self.outcomes[event_type] += 1
+        event = JsonEvent(event_type, process, operation.function, operation.key, **more, time=round(self._time(), 6))
         self.lines.append(event_line(event))
 
 
@@ -90,16 +93,20 @@ class Client:
     """A client that sends one request at a time, each to a random server."""
 
     def __init__(self, number: int, random: Random, servers: Servers, history: HistoryRecorder) -> None:
-        self.number, self.random, self._servers, self.history = number, random, servers, history
+        self.number = number
+        self.random = random
+        self.history = history
         self.known_value = "v1"
+        """The value that it has read last. A compare-and-set with this value has a chance to succeed."""
+        self._servers = servers
         self._leases: list[int] = []
 
     async def run(self, end: float) -> None:
         """Send requests until the event loop's time is `end`."""
         while asyncio.get_running_loop().time() <= end:
             await asyncio.sleep(self.random.uniform(0, self._servers.max_pause_s))
-            action = self.random.choices(ACTIONS, WEIGHTS)[0]
-            await action(self)
+            [action] = self.random.choices(ACTIONS, WEIGHTS)
+            await action.perform(self)
 
     async def perform(self, operation: ClientOperation, server: int | None = None) -> Any:
         """Send a request and record the outcome. Return the response, None if there was no success."""
@@ -112,21 +119,22 @@ class Client:
         except RefusedError as error:
             self.history.failed(self.number, operation, "fail", error)
         except (UnknownOutcomeError, TimeoutError) as error:
+            # A read without a response has no effect. A write may still take effect at any time.
             outcome = "fail" if isinstance(operation.request, Range) else "info"
             self.history.failed(self.number, operation, outcome, error)
         else:
             self.history.completed(self.number, operation, response)
-            if kvs := getattr(response, "kvs", ()):
-                self.known_value = kvs[0].value.decode()
+            if isinstance(operation.request, Range) and response.kvs:
+                self.known_value = response.kvs[0].value.decode()
             return response
         return None
 
-    def key(self) -> str:
+    def random_key(self) -> str:
         return self.random.choice(KEYS)
 
     async def fails_to_write(self, server: int) -> bool:
         """Write a key through a server; return whether that failed."""
-        return await self.perform(requests.put(self.key(), self.history.value()), server) is None
+        return await self.perform(requests.put(self.random_key(), self.history.new_value()), server) is None
 
     # Leases
 
@@ -138,13 +146,13 @@ class Client:
         """
         if len(self._leases) >= MAX_LEASES:
             return
-        lease = (self.number + 1) * 1_000 + len(self._leases) + 1
+        lease = (self.number + 1) * 1_000 + len(self._leases) + 1  # unique among all clients
         self._leases.append(lease)
-        if await self._send_unrecorded(LeaseGrant(lease, 2)):
-            operation = requests.put(self.key(), self.history.value(), lease)
+        if await self._send_unrecorded(LeaseGrant(lease, LEASE_TTL_S)):
+            operation = requests.put(self.random_key(), self.history.new_value(), lease)
             condition = {"key": operation.key, "target": "value", "sign": "=", "value": operation.value}
-            end = requests.txn(condition, [{"f": "delete", "key": operation.key}], [])
-            self.history.invoked(f"lease {lease}", end)
+            expiry = requests.txn(condition, [{"f": "delete", "key": operation.key}], [])
+            self.history.invoked(f"lease {lease}", expiry)
             await self.perform(operation)
 
     async def use_lease(self, request: type[LeaseKeepAlive | LeaseRevoke]) -> None:
@@ -161,21 +169,28 @@ class Client:
         return True
 
 
-TABLE: tuple[tuple[int, Callable[[Client], Any]], ...] = (
-    (20, lambda c: c.perform(requests.put(c.key(), c.history.value()))),
-    (20, lambda c: c.perform(requests.get(c.key()))),
-    (8, lambda c: c.perform(requests.delete(c.key()))),
-    (8, lambda c: c.perform(requests.compare_and_set(c.key(), None, c.history.value()))),
-    (10, lambda c: c.perform(requests.compare_and_set(c.key(), c.known_value, c.history.value()))),
-    (10, lambda c: c.perform(requests.random_txn(c.random, c.history.value))),
-    (6, lambda c: c.perform(requests.get_all())),
-    (6, lambda c: c.perform(requests.get(c.key(), is_stale=True))),
-    (3, lambda c: c.perform(requests.get_all(is_stale=True))),
-    (4, Client.grant_lease),
-    (3, lambda c: c.use_lease(LeaseKeepAlive)),
-    (1, lambda c: c.use_lease(LeaseRevoke)),
-)
-"""Client actions and their weights in the random choice."""
+class ClientAction(NamedTuple):
+    """Something that a client can do, with its relative frequency."""
 
-WEIGHTS = [weight for weight, _ in TABLE]
-ACTIONS = [action for _, action in TABLE]
+    weight: int
+    perform: Callable[[Client], Awaitable[object]]
+
+
+ACTIONS = (
+    ClientAction(20, lambda c: c.perform(requests.put(c.random_key(), c.history.new_value()))),
+    ClientAction(20, lambda c: c.perform(requests.get(c.random_key()))),
+    ClientAction(8, lambda c: c.perform(requests.delete(c.random_key()))),
+    ClientAction(8, lambda c: c.perform(requests.compare_and_set(c.random_key(), None, c.history.new_value()))),
+    ClientAction(
+        10, lambda c: c.perform(requests.compare_and_set(c.random_key(), c.known_value, c.history.new_value()))
+    ),
+    ClientAction(10, lambda c: c.perform(requests.random_txn(c.random, c.history.new_value))),
+    ClientAction(6, lambda c: c.perform(requests.get_all())),
+    ClientAction(6, lambda c: c.perform(requests.get(c.random_key(), is_stale=True))),
+    ClientAction(3, lambda c: c.perform(requests.get_all(is_stale=True))),
+    ClientAction(4, Client.grant_lease),
+    ClientAction(3, lambda c: c.use_lease(LeaseKeepAlive)),
+    ClientAction(1, lambda c: c.use_lease(LeaseRevoke)),
+)
+
+WEIGHTS = [action.weight for action in ACTIONS]

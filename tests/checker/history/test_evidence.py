@@ -15,7 +15,7 @@ from raftproof.errors import FormatError
 from raftproof.history import judge_history
 from raftproof.history.events import ClientEvent
 from raftproof.pytest_plugin import Judge
-from raftproof.torture.checks import HISTORY, TRACE, judge_files
+from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE, judge_files
 
 
 def edn_of(operations: str) -> str:
@@ -171,9 +171,9 @@ def test_a_dead_cluster_does_not_pass_ci(tmp_path: Path, text: str) -> None:
 
 
 def test_a_torture_run_without_operations_is_inconclusive(tmp_path: Path) -> None:
-    (tmp_path / HISTORY).write_text(HEADER)
-    (tmp_path / TRACE).write_text("")
-    assert [each.is_inconclusive for each in judge_files(tmp_path) if each.judge == "history"] == [True]
+    (tmp_path / HISTORY_FILE).write_text(HEADER)
+    (tmp_path / TRACE_FILE).write_text("")
+    assert [each.is_inconclusive for each in judge_files(tmp_path) if each.check == "history"] == [True]
 
 
 def write_then_read_nil(field: str, numbers: tuple[int, ...]) -> str:

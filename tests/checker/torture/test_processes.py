@@ -10,8 +10,8 @@ pytest.importorskip("google.protobuf")
 pytest.importorskip("sortedcontainers")
 
 from raftproof.cli.main import main
-from raftproof.torture.checks import FAULTS, HISTORY, TRACE
-from raftproof.torture.processes.cluster import FAULT_KINDS
+from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
+from raftproof.torture.processes.faults import FAULT_KINDS
 from raftproof.torture.processes.proxies import Proxy
 from raftproof.torture.runs import Plan, torture
 
@@ -25,9 +25,9 @@ def test_nothing_is_found(tmp_path: Path) -> None:
     assert run.verdict == "not violated", run.findings
     assert run.outcomes["ok"] > 10
     assert run.counts["elections won"] > 0
-    assert (tmp_path / FAULTS).read_text().splitlines() == [str(fault) for fault in plan.schedule]
-    assert main(["judge", "history", str(tmp_path / HISTORY), "--format", "json", "--model", "etcd"]) == 0
-    assert main(["judge", "trace", str(tmp_path / TRACE)]) == 0
+    assert (tmp_path / FAULTS_FILE).read_text().splitlines() == [str(fault) for fault in plan.schedule]
+    assert main(["judge", "history", str(tmp_path / HISTORY_FILE), "--format", "json", "--model", "etcd"]) == 0
+    assert main(["judge", "trace", str(tmp_path / TRACE_FILE)]) == 0
 
 
 @pytest.mark.thorough

@@ -7,7 +7,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.history import judge as history_judge
-from raftproof.torture.checks import FAULTS, HISTORY, TRACE
+from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
 from raftproof.torture.runs import FAULTS_PER_SIMULATION, Plan, torture
 from raftproof.torture.simulated.faults import FAULT_KINDS
@@ -57,7 +57,7 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
 def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
     for name in ("one", "two"):
         torture(Plan(7, 3), tmp_path / name)
-    for file in (HISTORY, TRACE, FAULTS):
+    for file in (HISTORY_FILE, TRACE_FILE, FAULTS_FILE):
         assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "two" / file).read_bytes()
 
 
@@ -65,7 +65,7 @@ def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
 def test_another_seed_does_something_else(tmp_path: Path) -> None:
     for seed in (8, 9):
         torture(Plan(seed, 3), tmp_path / str(seed))
-    assert (tmp_path / "8" / TRACE).read_bytes() != (tmp_path / "9" / TRACE).read_bytes()
+    assert (tmp_path / "8" / TRACE_FILE).read_bytes() != (tmp_path / "9" / TRACE_FILE).read_bytes()
 
 
 def test_all_kinds_of_faults_are_drawn() -> None:
@@ -84,7 +84,7 @@ def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.Monke
     servers, judge = CAUGHT[name]
     for seed in SEEDS:
         run = torture(Plan(seed, servers, mutant_named(name)), tmp_path)
-        if judge in {finding.judge for finding in run.findings}:
+        if judge in {finding.check for finding in run.findings}:
             return
     pytest.fail(f"not found in {len(SEEDS)} runs")
 
@@ -166,7 +166,7 @@ def test_a_run_that_does_not_end_leaves_no_folder_or_says_where_it_is(
     error: BaseException, code: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     def fails(plan: Plan, folder: Path, max_findings: int | None) -> None:
-        (folder / TRACE).touch()
+        (folder / TRACE_FILE).touch()
         raise error
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))

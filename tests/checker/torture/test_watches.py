@@ -7,9 +7,9 @@ pytest.importorskip("sortedcontainers")
 
 from raftimpl.store.requests import DeleteRange, Put, Txn
 from raftimpl.store.store import Store
-from raftproof.torture.simulated.watches import Change, store_changes, watch_differences
+from raftproof.torture.simulated.watches import KeyChange, store_changes, watch_differences
 
-PUT, OTHER, DELETION = Change(2, b"a", b"x"), Change(2, b"b", b"y"), Change(3, b"a", None)
+PUT, OTHER, DELETION = KeyChange(2, b"a", b"x"), KeyChange(2, b"b", b"y"), KeyChange(3, b"a", None)
 SEEN = [PUT, OTHER, DELETION]
 
 
@@ -34,11 +34,11 @@ def test_all_of_it_is_right() -> None:
         ([PUT, PUT, OTHER, DELETION], 2),
         ([*SEEN, DELETION], 4),
         ([OTHER, PUT, DELETION], 1),
-        ([PUT, OTHER, Change(3, b"a", b"")], 3),
+        ([PUT, OTHER, KeyChange(3, b"a", b"")], 3),
     ],
     ids=["nothing", "late", "lost", "twice", "twice at the end", "another order", "a put for a deletion"],
 )
-def test_what_differs_is_told(received: list[Change], number: int) -> None:
+def test_what_differs_is_told(received: list[KeyChange], number: int) -> None:
     [finding] = watch_differences("s0", received, SEEN)
-    assert finding.judge == "watches"
-    assert finding.what.startswith(f"event {number} of a watch of s0 is ")
+    assert finding.check == "watches"
+    assert finding.text.startswith(f"event {number} of a watch of s0 is ")

@@ -26,7 +26,7 @@ from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put
 from raftimpl.store.store import Store
 from raftproof.cli.main import main
-from raftproof.torture.simulated.file_system import Crash, PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.server.storage.folders import members, opened
 from tests.impl.store import helpers
 from tests.impl.store.helpers import ask, store_after
@@ -158,20 +158,20 @@ def test_a_file_without_hash_is_accepted_on_request() -> None:
 PATH = Path("/data/server")
 
 
-def restored_in_memory(system: PowerSystem) -> None:
+def restored_in_memory(system: MemoryFileSystem) -> None:
     restore_folder(PATH, iter([b"some ", b"content"]), lambda _: members(), system)
 
 
 def test_stop_before_every_system_call() -> None:
     """With or without a power failure, the folder is then complete, or refused, or still empty."""
-    system = PowerSystem()
+    system = MemoryFileSystem()
     restored_in_memory(system)
     endings = set()
     for stop_at in range(1, system.calls + 2):
         for chance in range(10):
-            system = PowerSystem()
+            system = MemoryFileSystem()
             system.stop_at = stop_at
-            with contextlib.suppress(Crash):
+            with contextlib.suppress(SimulatedCrash):
                 restored_in_memory(system)
             after = system.unplugged(Random(chance)) if chance else system.killed()
             endings.add(ending := opened_after_crash(after))
@@ -182,7 +182,7 @@ def test_stop_before_every_system_call() -> None:
     assert endings == {"complete", "refused", "empty"}
 
 
-def opened_after_crash(system: PowerSystem) -> str:
+def opened_after_crash(system: MemoryFileSystem) -> str:
     try:
         folder = opened(PATH, system=system)
     except DiskError as error:

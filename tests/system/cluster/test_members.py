@@ -19,7 +19,7 @@ from raftimpl.server.transport.dialer import valid_urls
 from raftimpl.store.requests import Member, MemberChange, Put
 from raftproof.torture.processes.launcher import launch
 from raftproof.torture.processes.ports import free_ports
-from raftproof.torture.simulated.file_system import PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem
 from raftproof.torture.simulated.server import moved, options_for
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.server.machines import Machines, on_machines, until
@@ -191,7 +191,7 @@ async def test_a_cluster_with_a_leader_admits_no_stranger(cluster: Machines) -> 
     stranger = Member(7, 7, "s7", ("http://s7:1",))
     cluster.start(7, options_for("s7", "http://s7:1", ()))
     forged = replace(own, number=7, servers=(*own.servers, stranger))
-    Folder.create_or_open(Path("/data"), forged, PowerSystem(cluster[7].disk.root)).close()
+    Folder.create_or_open(Path("/data"), forged, MemoryFileSystem(cluster[7].disk.root)).close()
     await asyncio.sleep(10)
     assert not any(cluster.node(number).transport.is_connected(7) for number in (0, 1))
     cluster.kill(0)

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from raftproof.raft.rules import variant_text
-from raftproof.torture.checks import HISTORY, TRACE
+from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import MUTANTS
 from raftproof.torture.runs import Plan, TortureRun, verdict_of_runs
 
@@ -62,15 +62,15 @@ def finding_lines(run: TortureRun) -> Iterator[str]:
     """Yield the findings of a run, and the commands that repeat and judge it."""
     yield f"\nseed {run.seed}: {run.verdict}"
     for finding in run.findings:
-        first, *details = finding.what.splitlines()
-        yield f"  {finding.judge}: {first}"
+        first, *details = finding.text.splitlines()
+        yield f"  {finding.check}: {first}"
         yield from (f"    {line}" for line in details[:MAX_DETAIL_LINES])
     yield f"  logs and recordings: {run.folder}"
     yield "  to repeat the run:"
     yield f"    {shlex.join(run.repeat)}"
     yield "  to judge it again:"
-    yield f"    raftproof judge history {shlex.quote(str(run.folder / HISTORY))} --format json --model etcd"
-    yield f"    raftproof judge trace {shlex.quote(str(run.folder / TRACE))}"
+    yield f"    raftproof judge history {shlex.quote(str(run.folder / HISTORY_FILE))} --format json --model etcd"
+    yield f"    raftproof judge trace {shlex.quote(str(run.folder / TRACE_FILE))}"
 
 
 def torture_document(plan: Plan, runs: Sequence[TortureRun], seconds: float) -> dict[str, Any]:
@@ -91,5 +91,5 @@ def run_document(run: TortureRun) -> dict[str, Any]:
         "seconds": round(run.seconds, 2),
         "repeat": shlex.join(run.repeat),
         "folder": str(run.folder) if run.findings else None,
-        "findings": [{"judge": each.judge, "what": each.what, "open": each.is_inconclusive} for each in run.findings],
+        "findings": [{"judge": each.check, "what": each.text, "open": each.is_inconclusive} for each in run.findings],
     }

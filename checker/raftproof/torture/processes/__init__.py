@@ -1,1 +1,5 @@
-"""Real server processes on this machine, with proxies between them."""
+"""Real server processes on this machine.
+
+`launcher` starts a plain cluster. `cluster` is the one for torture: it has `proxies` between its servers and a `disk`
+for each, suffers `faults`, and is reached through the JSON `gateway`.
+"""

@@ -1,7 +1,10 @@
-"""A cluster of real server processes on this machine, with proxies between them, and its faults."""
+"""A cluster of real server processes on this machine, with the means to disturb it.
+
+Each server is told that the others are at the ports of proxies, one for each direction. So a link can be cut or slowed
+without the rights to change a firewall.
+"""
 
 import asyncio
-import os
 import shutil
 import signal
 import subprocess
@@ -11,8 +14,7 @@ from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from itertools import permutations
 from pathlib import Path
-from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftimpl.server.config.options import configuration_of, options_of
 from raftimpl.server.node.snapshotter import machine_from_disk
@@ -20,58 +22,43 @@ from raftimpl.server.process import EXIT_UNUSABLE
 from raftimpl.server.storage.data_dir import Folder
 from raftimpl.server.storage.wal import decode_position
 from raftimpl.store.machine import Machine
-from raftproof.torture.checks import POLL_INTERVAL_S, Finding, remaining
-from raftproof.torture.nemesis import LEADER, Fault, Kinds, Link
+from raftproof.torture.checks import POLL_INTERVAL_S, Finding, poll_until_gone
+from raftproof.torture.nemesis import LEADER, Fault, FaultKinds, Link
+from raftproof.torture.processes.disk import ServerDisk
 from raftproof.torture.processes.gateway import Gateway
+from raftproof.torture.processes.launcher import local_url, server_options
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.processes.proxies import Proxy
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 
-HEARTBEAT_MS, ELECTION_TIMEOUT_MS = 100, 600
+HEARTBEAT_MS = 100
+ELECTION_TIMEOUT_MS = 600
 
 SNAPSHOT_COUNT = 30
 """Log entries between snapshots: few, so that logs are compacted and snapshots sent."""
 
-DISK_BYTES = 16 << 20
-"""Size of a server's own file system, if it can be mounted."""
-
 Process = asyncio.subprocess.Process
 
 
-class ServerDisk:
-    """The disk of a server: a small tmpfs that can be filled, if this process may mount one."""
+class SyncedLog(NamedTuple):
+    """The last file of a server's log, and the length of its fsynced part."""
 
-    def __init__(self, path: Path) -> None:
-        self.path = path
-        path.mkdir(parents=True)
-        command = ["mount", "-t", "tmpfs", "-o", f"size={DISK_BYTES}", "raftproof", str(path)]
-        has_mount = os.geteuid() == 0 and shutil.which("mount") is not None
-        self.has_own_file_system = (
-            has_mount and subprocess.run(command, capture_output=True, check=False).returncode == 0
-        )
-
-    def fill(self) -> None:
-        with suppress(OSError), (self.path / "filler").open("wb", buffering=0) as filler:
-            while True:
-                filler.write(bytes(1 << 16))
-
-    def free(self) -> None:
-        (self.path / "filler").unlink(missing_ok=True)
-
-    def remove(self) -> None:
-        if self.has_own_file_system:
-            subprocess.run(["umount", "--lazy", str(self.path)], capture_output=True, check=False)
+    path: Path
+    length: int
 
 
 class RealCluster(Gateway):
     """Servers 0, 1, ..., each a process or down."""
 
-    max_pause_s, request_timeout_s = 0.1, 4.0
+    max_pause_s = 0.1
+    request_timeout_s = 4.0
     recovery_timeout_s = 60.0
     """Long, because the machine may be busy."""
 
-    def __init__(self, folder: Path, servers: int, mutant: str | None) -> None:
-        self.folder, self._mutant = folder, mutant
+    def __init__(self, folder: Path, servers: int, mutant: str | None, kinds: FaultKinds) -> None:
+        self.folder = folder
+        self._mutant = mutant
+        self._kinds = kinds
         self.names = [f"s{server}" for server in range(servers)]
         ports = free_ports(2 * servers)
         super().__init__(ports[:servers])
@@ -80,15 +67,17 @@ class RealCluster(Gateway):
         self.proxies: dict[Link, Proxy] = {(one, other): Proxy(self._peer_ports[other]) for one, other in pairs}
         """For each ordered pair of servers, the proxy for the connections that the first one opens."""
         self.disks = [ServerDisk(folder / "disks" / name) for name in self.names]
-        self._joined = [0] * servers
+        self._replacements = [0] * servers
         """How often each server was replaced by a new member."""
         self.is_replacing = False
         self.processes: dict[int, Process] = {}
+        """The process of each server that is up."""
         self.findings: list[Finding] = []
         self.counts: Counter[str] = Counter()
         self.may_stop: set[int] = set()
         """Servers with a full or damaged disk, which may stop."""
         self._locked: set[int] = set()
+        """Servers whose files a fault is changing. Other faults must not start or kill them."""
         self._starting = [asyncio.Lock() for _ in range(servers)]
         self._watching: set[asyncio.Task[None]] = set()
 
@@ -98,7 +87,7 @@ class RealCluster(Gateway):
             await proxy.start()
         for server in range(self.servers):
             await self.start(server)
-        if await remaining(self.lacks_leader, self.recovery_timeout_s):
+        if await poll_until_gone(self.lacks_leader, self.recovery_timeout_s):
             self.findings.append(Finding("liveness", "there is no leader after the start of the cluster"))
 
     async def end(self) -> list[Machine]:
@@ -127,7 +116,9 @@ class RealCluster(Gateway):
     # Start and stop
 
     def name_of(self, server: int) -> str:
-        return self.names[server] + f"-{self._joined[server]}" * (self._joined[server] > 0)
+        """Return s0, s1, ...; the members that replace s0 are s0-1, s0-2, ..."""
+        name = self.names[server]
+        return f"{name}-{self._replacements[server]}" if self._replacements[server] else name
 
     def data_of(self, server: int) -> Path:
         return self.disks[server].path / "data"
@@ -142,13 +133,11 @@ class RealCluster(Gateway):
         """Return the options of a server. The peers' URLs are those of the proxies."""
         ports = {other: proxy.port for (one, other), proxy in self.proxies.items() if one == server}
         ports[server] = self._peer_ports[server]
-        state = {"initial-cluster-state": "existing"} if self._joined[server] else {}
-        return state | {
-            "name": self.name_of(server),
-            "data-dir": str(self.data_of(server)),
-            "listen-peer-urls": f"http://127.0.0.1:{self._peer_ports[server]}",
-            "listen-client-urls": f"http://127.0.0.1:{self.ports[server]}",
-            "initial-cluster": ",".join(f"{self.name_of(s)}=http://127.0.0.1:{port}" for s, port in ports.items()),
+        peer_ports = {self.name_of(each): port for each, port in ports.items()}
+        options = server_options(self.name_of(server), self.data_of(server), self.ports[server], peer_ports)
+        if self._replacements[server]:
+            options["initial-cluster-state"] = "existing"
+        return options | {
             "trace": str(self.trace_of(server)),
             "heartbeat-interval": str(HEARTBEAT_MS),
             "election-timeout": str(ELECTION_TIMEOUT_MS),
@@ -162,10 +151,10 @@ class RealCluster(Gateway):
                 await self.force_start(server)
 
     @asynccontextmanager
-    async def keep_down(self, server: int) -> AsyncIterator[tuple[Path, int] | None]:
+    async def keep_down(self, server: int) -> AsyncIterator[SyncedLog | None]:
         """Kill a server and lock its files against starts.
 
-        Yield the last file of its log and the length of its fsynced part; None if unknown, or if the files are locked.
+        Yield the fsynced part of its log; None if that is unknown, or if another fault has locked the files.
         """
         if server in self._locked:
             yield None
@@ -174,23 +163,25 @@ class RealCluster(Gateway):
         try:
             async with self._starting[server]:
                 await self.force_kill(server)
-            try:
-                synced = decode_position((self.data_of(server) / "synced").read_bytes())
-            except OSError:
-                synced = None
-            yield synced and (self.data_of(server) / "wal" / f"{synced.segment:04}.wal", synced.offset)
+            yield self._synced_log(server)
         finally:
             self._locked.discard(server)
 
+    def _synced_log(self, server: int) -> SyncedLog | None:
+        try:
+            position = decode_position((self.data_of(server) / "synced").read_bytes())
+        except OSError:
+            return None
+        if position is None:
+            return None
+        return SyncedLog(self.data_of(server) / "wal" / f"{position.segment:04}.wal", position.offset)
+
     async def force_start(self, server: int) -> Process:
         """Start a server, also while its files are locked."""
-        options = self.options(server) | ({"mutant": self._mutant} if self._mutant else {})
-        command = [
-            sys.executable,
-            "-m",
-            "raftproof.torture.processes.server",
-            *(f"{n}={value}" for n, value in options.items()),
-        ]
+        command = [sys.executable, "-m", "raftproof.torture.processes.server"]
+        command += [f"{name}={value}" for name, value in self.options(server).items()]
+        if self._mutant:
+            command.append(f"mutant={self._mutant}")
         with self.log_of(server).open("ab") as log:
             process = await asyncio.create_subprocess_exec(
                 *command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True
@@ -211,8 +202,8 @@ class RealCluster(Gateway):
         if code == EXIT_UNUSABLE and server in self.may_stop:
             self.counts["stopped by the disk"] += 1
             return
-        what = f"s{server} stopped with exit code {code}: {tail_of(self.log_of(server))}"
-        self.findings.append(Finding("servers", what))
+        text = f"s{server} stopped with exit code {code}: {tail_of(self.log_of(server))}"
+        self.findings.append(Finding("servers", text))
 
     async def kill(self, server: int) -> None:
         """Kill a server (kill -9), unless its files are locked by `keep_down`."""
@@ -222,7 +213,8 @@ class RealCluster(Gateway):
     async def force_kill(self, server: int) -> None:
         """Kill a server, also while its files are locked."""
         self.signal(server, signal.SIGKILL)
-        if process := self.processes.pop(server, None):
+        process = self.processes.pop(server, None)
+        if process:
             await process.wait()
             self.counts["kills"] += 1
 
@@ -247,8 +239,10 @@ class RealCluster(Gateway):
 
     async def leases(self) -> list[Any]:
         """Return the leases on all servers; a server that does not answer counts as one."""
-        answers = await self.ask_all("lease/leases")
-        return [lease for answer in answers for lease in (["unknown"] if answer is None else answer.get("leases", ()))]
+        leases: list[Any] = []
+        for response in await self.ask_all("lease/leases"):
+            leases += ["unknown"] if response is None else response.get("leases", ())
+        return leases
 
     async def different_indexes(self) -> dict[str, int | None]:
         """Return each server's applied index, None without an answer; nothing if all servers have the same."""
@@ -273,22 +267,21 @@ class RealCluster(Gateway):
 
     async def replace(self, server: int, member: str) -> None:
         """Replace a server that is down by a new member with an empty disk. Retry while other faults prevent it."""
-        url, is_removed = f"http://127.0.0.1:{self._peer_ports[server]}", False
+        url = local_url(self._peer_ports[server])
         while True:
-            helper = await self.leader()
-            listed = None if helper is None else await self.ask(helper, "cluster/member/list", 2)
-            if helper is not None and listed:
-                members = listed["members"]
-                is_removed = all(each["ID"] != member for each in members)
-                if is_removed and any(url in each["peerURLs"] for each in members):
-                    break
-                if is_removed:
-                    await self.ask(helper, "cluster/member/add", self.request_timeout_s, peerURLs=[url])
+            # A request without a response may have taken effect, so only the list of members says what is left to do.
+            leader = await self.leader()
+            listed = None if leader is None else await self.ask(leader, "cluster/member/list", 2)
+            if leader is not None and listed:
+                if any(each["ID"] == member for each in listed["members"]):
+                    await self.ask(leader, "cluster/member/remove", self.request_timeout_s, ID=member)
+                elif not any(url in each["peerURLs"] for each in listed["members"]):
+                    await self.ask(leader, "cluster/member/add", self.request_timeout_s, peerURLs=[url])
                 else:
-                    await self.ask(helper, "cluster/member/remove", self.request_timeout_s, ID=member)
+                    break
             await asyncio.sleep(POLL_INTERVAL_S)
         shutil.rmtree(self.data_of(server))
-        self._joined[server] += 1
+        self._replacements[server] += 1
         self.counts["replaced servers"] += 1
 
     # Faults
@@ -307,12 +300,10 @@ class RealCluster(Gateway):
 
     async def _inject(self, fault: Fault) -> None:
         leader = await self.leader() if fault.victim == LEADER else None
-        steps = FAULT_KINDS[fault.kind][1](self, fault.aimed(leader, self.servers))
-        await anext(steps, None)
-        await asyncio.sleep(fault.seconds)
-        await anext(steps, None)
+        await self._kinds[fault.kind].inject(self, fault.aimed(leader, self.servers))
 
     async def heal(self) -> None:
+        """End all faults, and start all servers."""
         for proxy in self.proxies.values():
             proxy.heal()
         for server in range(self.servers):
@@ -324,159 +315,3 @@ class RealCluster(Gateway):
 
 def tail_of(log: Path) -> str:
     return "\n".join(log.read_text(encoding="utf-8", errors="replace").splitlines()[-3:])
-
-
-async def kill(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Kill one process, or all (kill -9); start them again later."""
-    servers = range(cluster.servers) if fault.kind == "kill all" else [fault.victim]
-    for server in servers:
-        await cluster.kill(server)
-    yield
-    for server in servers:
-        await cluster.start(server)
-
-
-async def pause(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Stop a process for a while (SIGSTOP, SIGCONT)."""
-    cluster.signal(fault.victim, signal.SIGSTOP)
-    yield
-    cluster.signal(fault.victim, signal.SIGCONT)
-
-
-async def transfer(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Ask the leader to transfer leadership to another server."""
-    leader = await cluster.leader()
-    other = fault.other if fault.other != leader else (fault.other + 1) % cluster.servers
-    if leader is not None and leader != other:
-        status = await cluster.ask(other, "maintenance/status", 1)
-        member = status["header"]["member_id"] if status else 0
-        if await cluster.ask(leader, "maintenance/transfer-leadership", 3, targetID=member) is None:
-            cluster.counts["transfers that failed"] += 1
-    yield
-
-
-async def cut(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Block links; for half of the faults, also end their connections."""
-    proxies = cluster.proxies_of(fault)
-    for proxy in proxies:
-        proxy.is_blocked = True
-        if fault.amount > 0.5:
-            proxy.reset()
-    yield
-    for proxy in proxies:
-        proxy.is_blocked = False
-
-
-async def slow_links(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Add latency to all links of a server, or limit them to a few kilobytes a second."""
-    proxies = cluster.proxies_of(fault)
-    for proxy in proxies:
-        if fault.kind == "delay":
-            proxy.delay = 0.3 * fault.amount
-        else:
-            proxy.rate = int(4_000 + 60_000 * fault.amount)
-    yield
-    for proxy in proxies:
-        proxy.delay, proxy.rate = 0.0, 0
-
-
-async def broken_connections(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """End all connections of a server; it can reconnect at once."""
-    for proxy in cluster.proxies_of(fault):
-        proxy.reset()
-    yield
-
-
-async def full_disk(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Fill the disk of a server, so that it stops; start it again when there is space."""
-    disk = cluster.disks[fault.victim]
-    if not disk.has_own_file_system:
-        cluster.counts["faults left out: no file system of its own"] += 1
-        return
-    cluster.may_stop.add(fault.victim)
-    await asyncio.to_thread(disk.fill)
-    yield
-    disk.free()
-    await asyncio.sleep(1.0)
-    cluster.may_stop.discard(fault.victim)
-    await cluster.start(fault.victim)
-
-
-async def torn_tail(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Kill a server and append random bytes to its log, as if the power had failed during a write."""
-    async with cluster.keep_down(fault.victim) as synced:
-        if synced:
-            garbage = Random(f"{fault.amount}").randbytes(int(1 + 200 * fault.amount))
-            with suppress(OSError), synced[0].open("ab", buffering=0) as log:  # its disk may be full at the same time
-                log.write(garbage)
-    yield
-    await cluster.start(fault.victim)
-
-
-async def damaged_log(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Kill a server and damage a byte of its fsynced log: it must refuse to start. Then repair the byte."""
-    server = fault.victim
-    async with cluster.keep_down(server) as synced:
-        if synced:
-            path, length = synced
-            offset = int(fault.amount * (length - 1))
-            cluster.may_stop.add(server)
-            flip(path, offset)
-            try:
-                process = await cluster.force_start(server)
-                with suppress(TimeoutError):
-                    await asyncio.wait_for(process.wait(), cluster.recovery_timeout_s)
-                log = tail_of(cluster.log_of(server))
-                if process.returncode is None or path.name not in log:
-                    what = f"byte {offset} of {path} was damaged, and the server did not report it: {log}"
-                    cluster.findings.append(Finding("damaged logs", what))
-                cluster.counts["damage refused"] += process.returncode is not None
-                await cluster.force_kill(server)
-            finally:
-                flip(path, offset)
-                cluster.may_stop.discard(server)
-    yield
-    await cluster.start(server)
-
-
-async def replacement(cluster: RealCluster, fault: Fault) -> AsyncIterator[None]:
-    """Kill a server for good; a new member takes its place. Only if all servers vote, and one at a time."""
-    if cluster.servers < 3 or cluster.is_replacing:
-        return
-    cluster.is_replacing = True
-    statuses = await cluster.ask_all("maintenance/status")
-    status = statuses[fault.victim]
-    if status and not any(each is None or each.get("isLearner") for each in statuses):
-        async with cluster.keep_down(fault.victim) as synced:
-            if synced:
-                await cluster.replace(fault.victim, status["header"]["member_id"])
-    yield
-    await cluster.start(fault.victim)
-    cluster.is_replacing = False
-
-
-def flip(path: Path, offset: int) -> None:
-    """Invert a bit of a byte in a file; a second call restores it."""
-    with path.open("r+b") as file:
-        file.seek(offset)
-        (value,) = file.read(1)
-        file.seek(offset)
-        file.write(bytes([value ^ 0x20]))
-
-
-FAULT_KINDS: Kinds = {
-    "kill": (4, kill),
-    "kill all": (1, kill),
-    "pause": (3, pause),
-    "leadership transfer": (2, transfer),
-    "replacement": (4, replacement),
-    "one-way cut": (2, cut),
-    "cut": (2, cut),
-    "isolation": (3, cut),
-    "delay": (2, slow_links),
-    "slow links": (1, slow_links),
-    "broken connections": (1, broken_connections),
-    "full disk": (2, full_disk),
-    "torn tail": (2, torn_tail),
-    "damaged log": (2, damaged_log),
-}

@@ -12,7 +12,7 @@ from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 
 Json = dict[str, Any]
 
-UNKNOWN = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
+UNKNOWN_OUTCOME_CODES = (Code.UNAVAILABLE, Code.DEADLINE_EXCEEDED)
 """Error codes after which a write may still take effect."""
 
 PATHS: dict[type, str] = {
@@ -43,7 +43,7 @@ class GatewayKeyValue(msgspec.Struct):
     value: bytes = b""
 
 
-class Response(msgspec.Struct):
+class GatewayResponse(msgspec.Struct):
     """The response to any request, with the fields of all. JSON omits fields that are 0 or empty."""
 
     revision: int = 0
@@ -52,21 +52,25 @@ class Response(msgspec.Struct):
     prev_kvs: tuple[GatewayKeyValue, ...] = ()
     deleted: int = 0
     succeeded: bool = False
-    responses: tuple["Response", ...] = ()
+    responses: tuple["GatewayResponse", ...] = ()
 
 
 class Gateway:
     """Sends requests to the servers on these local ports."""
 
     def __init__(self, ports: Sequence[int]) -> None:
-        self.servers, self.ports = len(ports), ports
+        self.servers = len(ports)
+        self.ports = ports
 
-    async def send_request(self, server: int, request: store.Write | store.Range) -> Response:
+    async def send_request(self, server: int, request: store.Write | store.Range) -> GatewayResponse:
         """Send a request to a server; return the response. Raises RefusedError or UnknownOutcomeError."""
         response = await self.call(server, PATHS[type(request)], fields_of(request))
         response["revision"] = response.get("header", {}).get("revision", 0)  # streams have no header here
-        response["responses"] = [inner for named in response.get("responses", ()) for inner in named.values()]
-        return msgspec.convert(response, Response, strict=False)  # 64-bit numbers are text
+        inner_responses = []
+        for wrapper in response.get("responses", ()):  # in a transaction, each is under a key such as "response_put"
+            inner_responses += wrapper.values()
+        response["responses"] = inner_responses
+        return msgspec.convert(response, GatewayResponse, strict=False)  # 64-bit numbers are text
 
     async def call(self, server: int, path: str, request: Json) -> Json:
         """Send a request as JSON; return the JSON response. Raises RefusedError or UnknownOutcomeError."""
@@ -83,10 +87,13 @@ class Gateway:
             raise UnknownOutcomeError(f"the response is missing or truncated: {error}") from error
         finally:
             writer.close()
-        if head.split(b" ", 2)[1] == b"200":
+        status = head.split(b" ", 2)[1]
+        if status == b"200":
             return response
         message = response.get("error", "")
-        raise UnknownOutcomeError(message) if response.get("code") in UNKNOWN else RefusedError(message)
+        if response.get("code") in UNKNOWN_OUTCOME_CODES:
+            raise UnknownOutcomeError(message)
+        raise RefusedError(message)
 
 
 def fields_of(request: Any) -> Json:

@@ -4,14 +4,14 @@ import socket
 from contextlib import ExitStack, suppress
 from random import SystemRandom
 
-PORTS = 10_000, 32_768
+PORTS = range(10_000, 32_768)
 """Below the range from which systems take the ports of outgoing connections: those may be in use at any time."""
 
 
 def free_ports(count: int) -> list[int]:
     """Return consecutive ports that are free now."""
     while True:
-        first = SystemRandom().randrange(PORTS[0], PORTS[1] - count)
+        first = SystemRandom().randrange(PORTS.start, PORTS.stop - count)
         ports = list(range(first, first + count))
         with suppress(OSError), ExitStack() as stack:
             for port in ports:

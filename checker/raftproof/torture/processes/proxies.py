@@ -9,15 +9,17 @@ POLL_INTERVAL_S = 0.02
 
 
 class Proxy:
-    """Forwards the connections from one server to another.
-
-    `port` is where it listens, once started. `is_blocked`: block all data without closing connections; `delay`: seconds
-    added to each chunk of data; `rate`: bytes per second, 0 for no limit.
-    """
+    """Forwards the connections from one server to the port `target` of another."""
 
     def __init__(self, target: int) -> None:
         self.port = 0
-        self.heal()
+        """The port on which it listens, once started."""
+        self.is_blocked = False
+        """Hold back all data, without closing connections."""
+        self.delay_s = 0.0
+        """The delay of each chunk of data."""
+        self.bytes_per_s = 0
+        """The speed of each connection; 0 for no limit."""
         self._target = target
         self._server: asyncio.Server | None = None
         self._tasks: set[asyncio.Task[None]] = set()
@@ -27,9 +29,12 @@ class Proxy:
         self.port = self._server.sockets[0].getsockname()[1]
 
     def heal(self) -> None:
-        self.is_blocked, self.delay, self.rate = False, 0.0, 0
+        self.is_blocked = False
+        self.delay_s = 0.0
+        self.bytes_per_s = 0
 
     def reset(self) -> None:
+        """End all connections."""
         for task in self._tasks:
             task.cancel()
 
@@ -41,27 +46,27 @@ class Proxy:
         await asyncio.gather(*tasks, return_exceptions=True)
 
     def _accept(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        task = asyncio.get_running_loop().create_task(self._carry(reader, writer))
+        task = asyncio.get_running_loop().create_task(self._forward_connection(reader, writer))
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 
-    async def _carry(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def _forward_connection(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Forward data in both directions until one side closes the connection."""
         writers = [writer]
         try:
             await self._wait_while_blocked()
             far_reader, far_writer = await asyncio.open_connection("127.0.0.1", self._target)
             writers.append(far_writer)
-            ways = [
+            directions = [
                 asyncio.ensure_future(self._pump(reader, far_writer)),
                 asyncio.ensure_future(self._pump(far_reader, writer)),
             ]
             try:
-                await asyncio.wait(ways, return_when=asyncio.FIRST_COMPLETED)
+                await asyncio.wait(directions, return_when=asyncio.FIRST_COMPLETED)
             finally:
-                for way in ways:
-                    way.cancel()
-                await asyncio.gather(*ways, return_exceptions=True)
+                for direction in directions:
+                    direction.cancel()
+                await asyncio.gather(*directions, return_exceptions=True)
         except OSError:
             pass  # the target is down: close the connection, as if there were no proxy
         finally:
@@ -70,7 +75,8 @@ class Proxy:
 
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(CHUNK_BYTES):
-            await asyncio.sleep(self.delay + (len(data) / self.rate if self.rate else 0.0))
+            transfer_s = len(data) / self.bytes_per_s if self.bytes_per_s else 0.0
+            await asyncio.sleep(self.delay_s + transfer_s)
             await self._wait_while_blocked()
             writer.write(data)
             await writer.drain()

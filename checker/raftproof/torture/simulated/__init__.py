@@ -1,1 +1,8 @@
-"""Real servers on simulated machines. Only the event loop, the system calls for files, and TCP are replaced."""
+"""A cluster in one process, in virtual time. The same seed gives the same run, to the byte.
+
+The servers run their real code. Three things below it are replaced: the event loop (`virtual_time`), the system calls
+for files (`file_system`, `disk`), and TCP (`network`). `server` joins these into a machine, and `cluster` supervises
+the machines. `faults` and `operators` disturb them. `watches` and `disasters` are checks that need this access.
+
+To keep runs repeatable, every random choice uses a `Random` that derives from the seed.
+"""

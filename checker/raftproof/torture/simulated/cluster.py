@@ -17,9 +17,9 @@ from raftimpl.server.node.recorder import Recorder
 from raftimpl.server.process import Build, Server
 from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Range, Write
-from raftproof.torture.checks import Finding, remaining
-from raftproof.torture.nemesis import Fault, Kinds
-from raftproof.torture.simulated.disasters import Backup, Disasters, Moment, moment_of
+from raftproof.torture.checks import Finding, poll_until_gone
+from raftproof.torture.nemesis import Fault, FaultKinds
+from raftproof.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
 from raftproof.torture.simulated.disk import MAX_SYNC_S
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.server import NAMES, VirtualServer, founder_options
@@ -35,22 +35,21 @@ DISTANCES_S = (0.0002, 0.0002, 0.01, 0.04)
 OPERATORS_TIMEOUT_S = 60.0
 """Time without faults in which all operators must finish."""
 
-DISAGREEMENTS_JUDGED = 5
+MAX_DISAGREEMENTS_JUDGED = 5
+"""Images that are checked of those in which servers disagree about the members. Each costs a run of every majority."""
 
 
 class VirtualCluster:
-    """The servers of a run. Clients and faults name them by their position in `active`, which operators change.
+    """The servers of a run. Clients and faults name them by their position in `active`, which operators change."""
 
-    `kinds` are the faults, each a coroutine function.
-    """
-
-    max_pause_s, request_timeout_s = 0.2, 2.0
+    max_pause_s = 0.2
+    request_timeout_s = 2.0
     recovery_timeout_s = 10.0
     """Virtual time within which leases of two seconds must expire, also after a change of leader."""
 
     names = NAMES
 
-    def __init__(self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: Kinds) -> None:
+    def __init__(self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: FaultKinds) -> None:
         self.founders = servers
         self.history = history
         self.random = Random(f"{seed}/cluster")
@@ -61,12 +60,15 @@ class VirtualCluster:
         self.backups: list[Backup] = []
         self.active: list[VirtualServer] = []
         self.switched_off: set[VirtualServer] = set()
+        """Machines that `start` leaves off: removed, being replaced, or stopped by an unexpected error."""
         self.may_be_removed: set[int] = set()
         """The numbers of the members whose removal was requested, and not refused."""
         self.moving = asyncio.Lock()
+        """Held while an operator changes the address of a server."""
         self._seed = seed
         self._kinds = kinds
         self.appended_change = asyncio.Event()
+        # A mutant may replace the transport too, so the simulated one is mixed into that of the build.
         transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": self.appended_change})
         self._build = build._replace(transport=transport, listener=VirtualListener)
         self._all: list[VirtualServer] = []
@@ -74,8 +76,8 @@ class VirtualCluster:
         self._lost_power: set[VirtualServer] = set()
         self._watches: dict[VirtualServer, WatchClient] = {}
         self._faults: dict[asyncio.Task[None], Fault] = {}
-        self._disagreements: dict[frozenset[Configuration], Moment] = {}
-        self._moments: list[Moment] = []
+        self._disagreements: dict[frozenset[Configuration], ClusterImage] = {}
+        self._images: list[ClusterImage] = []
 
     # Start and stop
 
@@ -123,11 +125,13 @@ class VirtualCluster:
         asyncio.create_task(self._watches[server].receive())  # noqa: RUF006  (its process keeps it)
 
     def _on_error(self, server: VirtualServer, error: BaseException) -> None:
+        """Retire or restart a server after an error that the faults explain. Any other error is a finding."""
         logger.error(str(error), server=server.name)
         is_full = isinstance(error, DiskError) and "free some space" in str(error)
-        if isinstance(error, RemovedError) and server.latest and server.latest.node.state.id in self.committed.removed:
+        is_refused_first_start = isinstance(error, ConfigurationError) and server.latest is None
+        if isinstance(error, RemovedError) and self._is_removed(server):
             self.retire(server)
-        elif is_full or (isinstance(error, ConfigurationError) and server.latest is None):
+        elif is_full or is_refused_first_start:
             self.counts["stopped by the disk" if is_full else "refused first starts"] += 1
             server.host.true_loop.call_later(RESTART_DELAY_S, self.start, server)
         else:
@@ -137,23 +141,27 @@ class VirtualCluster:
     async def end(self) -> list[Machine]:
         """Stop all servers, and judge the disasters. Return the state machines of the servers that were up."""
         for server in self._nodes():
-            self.findings += await remaining(
+            self.findings += await poll_until_gone(
                 partial(self._watches[server].findings, server.name), self.recovery_timeout_s
             )
-        await remaining(self.different_indexes, self.recovery_timeout_s)  # a new server may have been promoted just now
+        await poll_until_gone(
+            self.different_indexes, self.recovery_timeout_s
+        )  # a new server may have been promoted just now
         machines = [node.machine for node in self._nodes().values()]
         if len({b"".join(machine.to_snapshot()) for machine in machines}) > 1:
             self.findings.append(Finding("stores", "the snapshots of the state machines differ at the end"))
-        if unwanted := self.committed.removed - self.may_be_removed:
+        unwanted = self.committed.removed - self.may_be_removed
+        if unwanted:
             self.findings.append(Finding("members", f"servers {sorted(unwanted)} were removed by refused requests"))
-        last = self._moment()
+        last = self._take_image()
         self.switched_off.update(self._all)
         for server in self._all:
             server.kill()
-        disasters = Disasters(self._seed, self._build, self.counts)
-        greatest = sorted(self._disagreements, key=disputed_servers)[-DISAGREEMENTS_JUDGED:]
-        moments = [*map(self._disagreements.__getitem__, greatest), *self._moments, last]
-        self.findings += await disasters.findings(moments, self.backups)
+        disasters = DisasterChecks(self._seed, self._build, self.counts)
+        greatest = sorted(self._disagreements, key=disputed_servers)[-MAX_DISAGREEMENTS_JUDGED:]
+        disputed = [self._disagreements[configurations] for configurations in greatest]
+        images = [*disputed, *self._images, last]
+        self.findings += await disasters.findings(images, self.backups)
         return machines
 
     # State of the servers
@@ -171,7 +179,7 @@ class VirtualCluster:
         terms = {
             server: node.state.current_term for server, node in self._nodes().items() if node.state.role is Role.LEADER
         }
-        return max(terms, key=terms.__getitem__, default=None)
+        return max(terms, key=lambda server: terms[server], default=None)
 
     @property
     def committed(self) -> Configuration:
@@ -179,14 +187,20 @@ class VirtualCluster:
         node = self._best_informed().node
         return node.state.log.configuration_at(node.machine.applied_index) or node.raft.first_configuration
 
+    def _is_removed(self, server: VirtualServer) -> bool:
+        return server.latest is not None and server.latest.node.state.id in self.committed.removed
+
     def _best_informed(self) -> Server:
         return max(self._started, key=lambda server: server.node.machine.applied_index)
 
-    def _moment(self) -> Moment:
-        return moment_of(self._best_informed(), self._all, self.history.successful, self.random)
+    def _take_image(self) -> ClusterImage:
+        return cluster_image(self._best_informed(), self._all, self.history.successful, self.random)
 
     async def leases(self) -> list[int]:
-        return sorted({lease for node in self._nodes().values() for lease in node.machine.store.leases()})
+        leases: set[int] = set()
+        for node in self._nodes().values():
+            leases.update(node.machine.store.leases())
+        return sorted(leases)
 
     async def different_indexes(self) -> dict[str, int]:
         """Return the applied index of each server that is up; nothing if all servers have the same."""
@@ -194,6 +208,7 @@ class VirtualCluster:
         return {} if len(indexes) == self.servers and len(set(indexes.values())) == 1 else indexes
 
     async def _waiting_learners(self) -> list[int]:
+        """Return the members that were added as voters, and that the cluster has not promoted yet."""
         members = self._best_informed().node.roster.members.values()
         return [each.number for each in members if not each.is_learner and each.number in self.committed.learners]
 
@@ -226,8 +241,7 @@ class VirtualCluster:
     async def _inject(self, fault: Fault) -> None:
         fault = fault.aimed(self.active.index(self.leader) if self.leader else None, self.servers)
         logger.warning(f"fault: {fault.kind}", victim=self.name_of(fault.victim), other=self.name_of(fault.other))
-        _, inject = self._kinds[fault.kind]
-        await inject(self, fault)
+        await self._kinds[fault.kind].inject(self, fault)
         self.note_disagreement()
 
     def note_disagreement(self) -> None:
@@ -235,12 +249,12 @@ class VirtualCluster:
         nodes = [server.latest.node for server in self.active if server.latest]
         configurations = frozenset(node.raft.configuration(node.state) for node in nodes)
         if len(configurations) > 1:
-            self._disagreements[configurations] = self._moment()
+            self._disagreements[configurations] = self._take_image()
 
     async def heal(self) -> None:
         """End all faults, and let the operators finish."""
         logger.warning("the faults end")
-        self._moments.append(self._moment())
+        self._images.append(self._take_image())
         self.network.heal()
         for server in self.active:
             server.disk.max_sync_s = MAX_SYNC_S
@@ -255,10 +269,11 @@ class VirtualCluster:
             else:
                 task.result()
         await asyncio.sleep(self.request_timeout_s)  # abandoned requests may still take effect
-        if learners := await remaining(self._waiting_learners, self.recovery_timeout_s):
+        learners = await poll_until_gone(self._waiting_learners, self.recovery_timeout_s)
+        if learners:
             self.findings.append(Finding("members", f"servers {learners} were added as voters, but remain learners"))
         for server in list(self.active):
-            if server.latest and server.latest.node.state.id in self.committed.removed:
+            if self._is_removed(server):
                 self.retire(server)  # it cannot know that if all servers that it knows are gone
 
 

@@ -1,4 +1,8 @@
-"""Judgements that destroy a cluster, so they run on copies of its disks: what if only some servers were left?"""
+"""Check recovery from disasters: what if only some servers, or only a backup, were left?
+
+Such a check destroys a cluster. So the cluster takes images of its disks during the run, and the checks start new
+servers from copies of those afterwards.
+"""
 
 import asyncio
 import io
@@ -21,7 +25,7 @@ from raftimpl.server.process import Build, Server
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, missing_writes
-from raftproof.torture.simulated.file_system import Inode, PowerSystem
+from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem
 from raftproof.torture.simulated.network import VirtualNetwork
 from raftproof.torture.simulated.server import VirtualServer, founder_options, moved
 from raftproof.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
@@ -30,23 +34,23 @@ from raftspec.quorum import majority
 WRITE_TIMEOUT_S = 15.0
 
 
-class Image(NamedTuple):
+class ServerImage(NamedTuple):
     """The options of a server, and its disk after a power failure."""
 
     options: ServerOptions
     disk: Inode
 
 
-class Moment(NamedTuple):
-    """A cluster at a time: the voters that `member list` has shown after the entry at `applied_index`, by number.
-
-    A voter without a machine has no image.
-    """
+class ClusterImage(NamedTuple):
+    """The disks of a cluster's voters at one time."""
 
     time: float
     applied_index: int
-    voters: dict[int, Image | None]
+    """The index of the entry after which `member list` has shown these voters."""
+    voters: dict[int, ServerImage | None]
+    """The image of each voter, by its number; None if it has no machine."""
     acknowledged: Sequence[CompletedOperation]
+    """The operations that were acknowledged until then."""
 
 
 class Backup(NamedTuple):
@@ -56,45 +60,48 @@ class Backup(NamedTuple):
     acknowledged: Sequence[CompletedOperation]
 
 
-def moment_of(
+def cluster_image(
     informed: Server, servers: Iterable[VirtualServer], acknowledged: Sequence[CompletedOperation], random: Random
-) -> Moment:
-    """Return the present moment, with the list of members of the server `informed`."""
+) -> ClusterImage:
+    """Return an image of the cluster now, with the list of members of the server `informed`."""
     by_name = {server.name: server for server in servers}
-    voters: dict[int, Image | None] = {}
+    voters: dict[int, ServerImage | None] = {}
     for member in informed.backend.members():
         if not member.is_learner:
             voters[member.number] = None
-            if server := by_name.get(member.name):
+            server = by_name.get(member.name)
+            if server:
                 options = moved(server.options, member.peer_urls[0])
-                voters[member.number] = Image(options, server.disk.root.after_power_loss(random))
-    return Moment(asyncio.get_running_loop().time(), informed.node.machine.applied_index, voters, list(acknowledged))
+                voters[member.number] = ServerImage(options, server.disk.root.after_power_loss(random))
+    return ClusterImage(
+        asyncio.get_running_loop().time(), informed.node.machine.applied_index, voters, list(acknowledged)
+    )
 
 
 async def save_snapshot(backend: NodeBackend) -> bytes:
     return b"".join([response.blob async for response in Maintenance(backend).snapshot(rpc.SnapshotRequest())])
 
 
-class Disasters:
-    """Starts servers from images, on a network without faults. Each judgement returns a problem, or ""."""
+class DisasterChecks:
+    """Starts servers from images, on a network without faults. Each check returns a problem, or ""."""
 
     def __init__(self, seed: str, build: Build, counts: Counter[str]) -> None:
         self._random = Random(f"{seed}/disasters")
         self._build = build
         self._counts = counts
 
-    async def findings(self, moments: Sequence[Moment], backups: Sequence[Backup]) -> list[Finding]:
-        """Judge some moments, the last one after the recovery of the cluster, and the backups of a run."""
+    async def findings(self, images: Sequence[ClusterImage], backups: Sequence[Backup]) -> list[Finding]:
+        """Check the images and the backups of a run. The last image is from after the recovery of the cluster."""
         problems = {
-            "majorities": await self._any_majority(moments),
-            "lost majority": await self._survivor(moments[-1]),
-            "empty folders": await self._wiped_majority(moments[-1]),
+            "majorities": await self._any_majority(images),
+            "lost majority": await self._survivor(images[-1]),
+            "empty folders": await self._wiped_majority(images[-1]),
             "backups": await self._restore(backups),
         }
-        return [Finding(judge, problem) for judge, problem in problems.items() if problem]
+        return [Finding(check, problem) for check, problem in problems.items() if problem]
 
     @asynccontextmanager
-    async def _running(self, title: str, images: Iterable[Image | None]) -> AsyncIterator[list[VirtualServer]]:
+    async def _running(self, title: str, images: Iterable[ServerImage | None]) -> AsyncIterator[list[VirtualServer]]:
         logger.warning(f"disaster: {title}")
         network = VirtualNetwork(self._random)
         servers = []
@@ -111,46 +118,48 @@ class Disasters:
                 server.kill()
             await asyncio.sleep(1)  # for their tasks to unwind
 
-    async def _any_majority(self, moments: Sequence[Moment]) -> str:
+    async def _any_majority(self, images: Sequence[ClusterImage]) -> str:
         """Any majority of the listed voters, left alone, can write, and has every acknowledged write."""
-        for moment in moments:
-            for numbers in combinations(sorted(moment.voters), majority(len(moment.voters))):
-                title = f"servers {list(numbers)} of the voters {sorted(moment.voters)}, alone at {moment.time:.2f} s"
-                async with self._running(title, map(moment.voters.get, numbers)) as servers:
-                    if lacks_next_majority(servers, moment.applied_index):
+        for image in images:
+            for numbers in combinations(sorted(image.voters), majority(len(image.voters))):
+                title = f"servers {list(numbers)} of the voters {sorted(image.voters)}, alone at {image.time:.2f} s"
+                async with self._running(title, map(image.voters.get, numbers)) as servers:
+                    if lacks_next_majority(servers, image.applied_index):
                         self._counts["majorities ended by a pending change"] += 1
                         continue
                     self._counts["majorities left alone"] += 1
-                    if problem := await writes_and_has(servers, moment.acknowledged):
+                    problem = await writes_and_has(servers, image.acknowledged)
+                    if problem:
                         return f"{title}: {problem}"
         return ""
 
-    async def _survivor(self, moment: Moment) -> str:
+    async def _survivor(self, image: ClusterImage) -> str:
         """A voter that had all writes gives no stale backup, and has them all after --force-new-cluster."""
-        image = self._random.choice(list(moment.voters.values()))
-        if image is None:
+        survivor = self._random.choice(list(image.voters.values()))
+        if survivor is None:
             return ""
-        title = f"only {image.options.name} survives"
-        async with self._running(title, [image]) as [server]:
+        title = f"only {survivor.options.name} survives"
+        async with self._running(title, [survivor]) as [server]:
             with suppress(RefusedError, UnknownOutcomeError):
-                if problem := lost_in_backup(Backup(await server.call(save_snapshot), moment.acknowledged)):
+                problem = lost_in_backup(Backup(await server.call(save_snapshot), image.acknowledged))
+                if problem:
                     return f"{title}, and its backup is stale: {problem}"
             server.kill()
             server.options = replace(server.options, force_new_cluster=True)
             server.start()
-            problem = await writes_and_has([server], moment.acknowledged)
-            return problem and f"{title}, with --force-new-cluster: {problem}"
+            problem = await writes_and_has([server], image.acknowledged)
+            return f"{title}, with --force-new-cluster: {problem}" if problem else ""
 
-    async def _wiped_majority(self, moment: Moment) -> str:
+    async def _wiped_majority(self, image: ClusterImage) -> str:
         """Servers that have lost their disks do not start if a voter in their --initial-cluster runs."""
-        survivor, *others = self._random.sample(list(moment.voters.values()), len(moment.voters))
+        survivor, *others = self._random.sample(list(image.voters.values()), len(image.voters))
         if survivor is None:
             return ""
         known_as = f"{survivor.options.name}={survivor.options.listen_peer_urls}"
         wiped = [
-            Image(image.options, Inode(is_folder=True))
-            for image in others
-            if image and known_as in image.options.initial_cluster.split(",")
+            ServerImage(other.options, Inode(is_folder=True))
+            for other in others
+            if other and known_as in other.options.initial_cluster.split(",")
         ]
         self._counts["wiped servers"] += len(wiped)
         title = f"only {survivor.options.name} keeps its disk"
@@ -162,19 +171,20 @@ class Disasters:
     async def _restore(self, backups: Sequence[Backup]) -> str:
         """Each backup has the writes before it, and so has a cluster that is restored from the last one."""
         for backup in backups:
-            if problem := lost_in_backup(backup):
+            problem = lost_in_backup(backup)
+            if problem:
                 return f"a backup is stale: {problem}"
         if not backups:
             return ""
         images = []
         for options in founder_options(self._random.randint(1, 3)):
-            system = PowerSystem()
+            system = MemoryFileSystem()
             restore(io.BytesIO(backups[-1].content), options, system=system)
-            images.append(Image(options, system.root))
+            images.append(ServerImage(options, system.root))
         self._counts["restored clusters"] += 1
         async with self._running("a restore", images) as servers:
             problem = await writes_and_has(servers, backups[-1].acknowledged)
-            return problem and f"after a restore: {problem}"
+            return f"after a restore: {problem}" if problem else ""
 
 
 def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> bool:
@@ -215,4 +225,4 @@ def lost_in_backup(backup: Backup) -> str:
 
 
 def first_lost(acknowledged: Sequence[CompletedOperation], store: Store) -> str:
-    return next((finding.what for finding in missing_writes(acknowledged, store)), "")
+    return next((finding.text for finding in missing_writes(acknowledged, store)), "")

@@ -10,7 +10,7 @@ from functools import partial
 from random import Random
 from typing import Any
 
-from raftproof.torture.simulated.file_system import Inode, PowerSystem, error
+from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem, error
 from raftproof.torture.simulated.virtual_time import ProcessLoop
 
 MIN_SYNC_S = 0.0001
@@ -29,7 +29,7 @@ class VirtualDisk:
     """Called once, when data is written but not durable yet."""
 
 
-class ProcessSystem(PowerSystem):
+class ProcessSystem(MemoryFileSystem):
     """The system calls of one process. They fail once it is killed."""
 
     def __init__(self, disk: VirtualDisk, process: ProcessLoop, random: Random) -> None:
@@ -49,7 +49,8 @@ class ProcessSystem(PowerSystem):
         return nullcontext()
 
     def _sync(self, name: str, inode: Inode) -> None:
-        if (notify := self._disk.before_next_sync) and not self._process.is_killed:
+        notify = self._disk.before_next_sync
+        if notify and not self._process.is_killed:
             self._disk.before_next_sync = None
             notify()
         with self._call(name):
@@ -57,7 +58,7 @@ class ProcessSystem(PowerSystem):
 
 
 class VirtualThread(Executor):
-    """Runs functions in order, each after a delay."""
+    """Runs functions in order, each after a delay. The timing of a real thread would not repeat."""
 
     def __init__(self, process: ProcessLoop, delay_s: Callable[[], float]) -> None:
         self._process = process

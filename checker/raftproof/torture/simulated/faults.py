@@ -1,29 +1,53 @@
 """The faults of a simulated cluster. Each is a coroutine that starts the fault, waits, and ends it."""
 
 import asyncio
-from collections.abc import Awaitable, Callable
 from contextlib import suppress
 
 from raftproof.torture.checks import POLL_INTERVAL_S
-from raftproof.torture.nemesis import Fault, Kinds
+from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.simulated import operators
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.disk import MAX_SYNC_S
+from raftproof.torture.simulated.network import JITTER_S
 from raftproof.torture.simulated.server import VirtualServer
 
+POWER_LOSS_ABOVE = 0.3
+"""A crash with a greater `amount` is a loss of power. The others only kill the process."""
 
-async def with_setting(target: object, name: str, value: float, fault: Fault) -> None:
-    """Change an attribute, and later reset it to its default."""
-    setattr(target, name, value)
-    await asyncio.sleep(fault.seconds)
-    setattr(target, name, getattr(type(target), name))
+MAX_LOSS = 0.5
+MAX_DELAY_S = 0.4
+"""Longer than the election timeout of a simulated server."""
 
 
 # The network
 
 
-def network_condition(name: str, greatest: float) -> Callable[[VirtualCluster, Fault], Awaitable[None]]:
-    return lambda cluster, fault: with_setting(cluster.network.conditions, name, greatest * fault.amount, fault)
+async def loss(cluster: VirtualCluster, fault: Fault) -> None:
+    conditions = cluster.network.conditions
+    conditions.loss = MAX_LOSS * fault.amount
+    await asyncio.sleep(fault.seconds)
+    conditions.loss = 0.0
+
+
+async def duplication(cluster: VirtualCluster, fault: Fault) -> None:
+    conditions = cluster.network.conditions
+    conditions.duplication = fault.amount
+    await asyncio.sleep(fault.seconds)
+    conditions.duplication = 0.0
+
+
+async def reordering(cluster: VirtualCluster, fault: Fault) -> None:
+    conditions = cluster.network.conditions
+    conditions.reordering_s = MAX_DELAY_S * fault.amount
+    await asyncio.sleep(fault.seconds)
+    conditions.reordering_s = 0.0
+
+
+async def delay(cluster: VirtualCluster, fault: Fault) -> None:
+    conditions = cluster.network.conditions
+    conditions.jitter_s = MAX_DELAY_S * fault.amount
+    await asyncio.sleep(fault.seconds)
+    conditions.jitter_s = JITTER_S
 
 
 async def cut(cluster: VirtualCluster, fault: Fault) -> None:
@@ -44,7 +68,8 @@ async def narrow_link(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def broken_connections(cluster: VirtualCluster, fault: Fault) -> None:
-    if process := cluster.active[fault.victim].process:
+    process = cluster.active[fault.victim].process
+    if process:
         process.close_sockets()
 
 
@@ -57,7 +82,7 @@ async def crash(cluster: VirtualCluster, fault: Fault) -> None:
 
 async def keep_down(cluster: VirtualCluster, server: VirtualServer, fault: Fault) -> None:
     """Kill a process, or let its machine lose power; start it again later."""
-    cluster.crash(server, loses_power=fault.amount > 0.3)
+    cluster.crash(server, loses_power=fault.amount > POWER_LOSS_ABOVE)
     await asyncio.sleep(fault.seconds)
     cluster.note_disagreement()
     cluster.start(server)
@@ -66,7 +91,7 @@ async def keep_down(cluster: VirtualCluster, server: VirtualServer, fault: Fault
 async def crash_within_sync(cluster: VirtualCluster, fault: Fault) -> None:
     """Crash a server during its next sync; start it again later."""
     server = cluster.active[fault.victim]
-    server.disk.before_next_sync = lambda: cluster.crash(server, loses_power=fault.amount > 0.3)
+    server.disk.before_next_sync = lambda: cluster.crash(server, loses_power=fault.amount > POWER_LOSS_ABOVE)
     await asyncio.sleep(fault.seconds)
     server.disk.before_next_sync = None
     cluster.start(server)
@@ -103,18 +128,25 @@ async def power_failure(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def pause(cluster: VirtualCluster, fault: Fault) -> None:
-    if process := cluster.active[fault.victim].process:
+    process = cluster.active[fault.victim].process
+    if process:
         process.pause()
         await asyncio.sleep(fault.seconds)
         process.resume()
 
 
 async def slow_disk(cluster: VirtualCluster, fault: Fault) -> None:
-    await with_setting(cluster.active[fault.victim].disk, "max_sync_s", MAX_SYNC_S + fault.amount / 2, fault)
+    disk = cluster.active[fault.victim].disk
+    disk.max_sync_s = MAX_SYNC_S + fault.amount / 2
+    await asyncio.sleep(fault.seconds)
+    disk.max_sync_s = MAX_SYNC_S
 
 
 async def full_disk(cluster: VirtualCluster, fault: Fault) -> None:
-    await with_setting(cluster.active[fault.victim].disk, "is_full", True, fault)
+    disk = cluster.active[fault.victim].disk
+    disk.is_full = True
+    await asyncio.sleep(fault.seconds)
+    disk.is_full = False
 
 
 # Crashes together with random changes of members. A change is so short that they would rarely meet by chance.
@@ -167,37 +199,37 @@ async def isolation_and_slow_clock(cluster: VirtualCluster, fault: Fault) -> Non
     host.set_rate(1.0)
 
 
-FAULT_KINDS: Kinds = {
-    "loss": (2, network_condition("loss", 0.5)),
-    "duplication": (2, network_condition("duplication", 1.0)),
-    "reordering": (2, network_condition("reordering_s", 0.4)),
-    "delay": (2, network_condition("jitter_s", 0.4)),
-    "narrow link": (2, narrow_link),
-    "broken connections": (1, broken_connections),
-    "one-way cut": (2, cut),
-    "cut": (2, cut),
-    "isolation": (3, cut),
-    "deafness": (1, cut),
-    "partition": (2, cut),
-    "crash": (3, crash),
-    "crash within a sync": (4, crash_within_sync),
-    "clean restart": (2, clean_restart),
-    "quick restarts": (1, quick_restarts),
-    "power failure": (1, power_failure),
-    "pause": (3, pause),
-    "slow disk": (2, slow_disk),
-    "full disk": (1, full_disk),
-    "clock rate": (1, clock_rate),
-    "clock jump": (1, clock_jump),
-    "isolation and slow clock": (2, isolation_and_slow_clock),
-    "leadership transfer": (2, operators.transfer),
-    "addition": (3, operators.addition),
-    "removal": (3, operators.removal),
-    "replacement": (3, operators.replacement),
-    "migration": (2, operators.migration),
-    "new address": (2, operators.move),
-    "concurrent changes": (2, operators.concurrent_changes),
-    "crash within a change": (6, crash_within_change),
-    "missed changes": (5, missed_changes),
-    "backup": (3, operators.backup),
+FAULT_KINDS: FaultKinds = {
+    "loss": FaultKind(2, loss),
+    "duplication": FaultKind(2, duplication),
+    "reordering": FaultKind(2, reordering),
+    "delay": FaultKind(2, delay),
+    "narrow link": FaultKind(2, narrow_link),
+    "broken connections": FaultKind(1, broken_connections),
+    "one-way cut": FaultKind(2, cut),
+    "cut": FaultKind(2, cut),
+    "isolation": FaultKind(3, cut),
+    "deafness": FaultKind(1, cut),
+    "partition": FaultKind(2, cut),
+    "crash": FaultKind(3, crash),
+    "crash within a sync": FaultKind(4, crash_within_sync),
+    "clean restart": FaultKind(2, clean_restart),
+    "quick restarts": FaultKind(1, quick_restarts),
+    "power failure": FaultKind(1, power_failure),
+    "pause": FaultKind(3, pause),
+    "slow disk": FaultKind(2, slow_disk),
+    "full disk": FaultKind(1, full_disk),
+    "clock rate": FaultKind(1, clock_rate),
+    "clock jump": FaultKind(1, clock_jump),
+    "isolation and slow clock": FaultKind(2, isolation_and_slow_clock),
+    "leadership transfer": FaultKind(2, operators.transfer),
+    "addition": FaultKind(3, operators.addition),
+    "removal": FaultKind(3, operators.removal),
+    "replacement": FaultKind(3, operators.replacement),
+    "migration": FaultKind(2, operators.migration),
+    "new address": FaultKind(2, operators.move),
+    "concurrent changes": FaultKind(2, operators.concurrent_changes),
+    "crash within a change": FaultKind(6, crash_within_change),
+    "missed changes": FaultKind(5, missed_changes),
+    "backup": FaultKind(3, operators.backup),
 }

@@ -14,13 +14,13 @@ from random import Random
 
 from raftimpl.server.storage.files import SystemCalls
 
-SECTOR = 512
+SECTOR_BYTES = 512
 
-Change = Callable[["Inode", Random | None], None]
+InodeChange = Callable[["Inode", Random | None], None]
 """A change of a file or folder. With a `Random`, only a random part of it is made."""
 
 
-class Crash(BaseException):
+class SimulatedCrash(BaseException):
     """The machine has stopped before a system call. All later calls raise this too."""
 
 
@@ -33,29 +33,36 @@ class Inode:
         self.entries: dict[str, Inode] = {}
         self.durable_content = b""
         self.durable_entries: dict[str, Inode] = {}
-        self.since: list[Change] = []
+        self.unsynced: list[InodeChange] = []
 
     def sync(self) -> None:
         """Make the changes durable, but not those that a failed sync has dropped."""
-        device = Inode(self.is_folder)
-        device.content, device.entries = bytearray(self.durable_content), dict(self.durable_entries)
-        for change in self.since:
+        device = self._durable_copy()
+        for change in self.unsynced:
             change(device, None)
-        self.durable_content, self.durable_entries = bytes(device.content), device.entries
-        self.since.clear()
+        self.durable_content = bytes(device.content)
+        self.durable_entries = device.entries
+        self.unsynced.clear()
 
     def after_power_loss(self, random: Random) -> "Inode":
-        lost = Inode(self.is_folder)
-        lost.content, lost.entries = bytearray(self.durable_content), dict(self.durable_entries)
-        for change in chosen(self.since, random):
-            change(lost, random)
-        lost.entries = {name: entry.after_power_loss(random) for name, entry in lost.entries.items()}
-        lost.durable_content, lost.durable_entries = bytes(lost.content), dict(lost.entries)
-        return lost
+        """Return a copy of this file or tree with a random part of its unsynced changes. All of it is durable."""
+        copy = self._durable_copy()
+        for change in surviving(self.unsynced, random):
+            change(copy, random)
+        copy.entries = {name: entry.after_power_loss(random) for name, entry in copy.entries.items()}
+        copy.durable_content = bytes(copy.content)
+        copy.durable_entries = dict(copy.entries)
+        return copy
+
+    def _durable_copy(self) -> "Inode":
+        copy = Inode(self.is_folder)
+        copy.content = bytearray(self.durable_content)
+        copy.entries = dict(self.durable_entries)
+        return copy
 
 
-def chosen(changes: list[Change], random: Random) -> list[Change]:
-    """Return a random selection of the changes."""
+def surviving(changes: list[InodeChange], random: Random) -> list[InodeChange]:
+    """Return the changes that survive a power failure: none, all, the first ones, or any subset."""
     match random.randrange(4):
         case 0:
             return []
@@ -67,11 +74,13 @@ def chosen(changes: list[Change], random: Random) -> list[Change]:
             return [change for change in changes if random.random() < 0.5]
 
 
-def written(data: bytes, offset: int) -> Change:
+def written(data: bytes, offset: int) -> InodeChange:
     def change(file: Inode, random: Random | None) -> None:
-        fits_sector = offset // SECTOR == (offset + len(data) - 1) // SECTOR
-        is_whole = random is None or fits_sector or random.random() < 0.5
-        overwrite(file, data if random is None or is_whole else torn(bytes(file.content), data, offset, random), offset)
+        fits_sector = offset // SECTOR_BYTES == (offset + len(data) - 1) // SECTOR_BYTES
+        if random is None or fits_sector or random.random() < 0.5:
+            overwrite(file, data, offset)
+        else:
+            overwrite(file, torn(bytes(file.content), data, offset, random), offset)
 
     return change
 
@@ -81,9 +90,10 @@ def torn(old: bytes, data: bytes, offset: int, random: Random) -> bytes:
 
     `old` is the file before. Each sector contains its old or its new content.
     """
-    parts, position = [], 0
+    parts = []
+    position = 0
     while position < len(data):
-        size = SECTOR - (offset + position) % SECTOR
+        size = SECTOR_BYTES - (offset + position) % SECTOR_BYTES
         part = data[position : position + size]
         kept = old[offset + position : offset + position + len(part)].ljust(len(part), bytes(1))
         parts.append(part if random.random() < 0.5 else kept)
@@ -97,14 +107,14 @@ def overwrite(file: Inode, data: bytes, offset: int) -> None:
     file.content[offset : offset + len(data)] = data
 
 
-def truncated(size: int) -> Change:
+def truncated(size: int) -> InodeChange:
     def change(file: Inode, _: Random | None) -> None:
         del file.content[size:]
 
     return change
 
 
-def linked(name: str, inode: Inode | None, old: str = "") -> Change:
+def linked(name: str, inode: Inode | None, old: str = "") -> InodeChange:
     """Return the change that lets a name refer to a file, or removes it; `old` is removed too."""
 
     def change(folder: Inode, _: Random | None) -> None:
@@ -116,18 +126,22 @@ def linked(name: str, inode: Inode | None, old: str = "") -> Change:
     return change
 
 
-class PowerSystem(SystemCalls):
-    """System calls in memory. Crashes before call number `stop_at`; the calls in `fail_at` fail."""
+class MemoryFileSystem(SystemCalls):
+    """The system calls of a server, on files in memory. Tests can make any single call crash or fail."""
 
     def __init__(self, root: Inode | None = None) -> None:
         self.root = root or Inode(is_folder=True)
         self.calls = 0
+        """The number of calls so far. The first call has the number 1."""
         self.names: list[str] = []
+        """The name of each call so far."""
         self.stop_at: int | None = None
+        """The number of the call before which the machine crashes."""
         self.fail_at: dict[int, int] = {}
+        """The errno of each call that fails, by its number."""
         self._open: dict[int, Inode] = {}
         self._locks: dict[int, Inode] = {}
-        self._next = 3
+        self._last_descriptor = 3
         self._mutex = threading.RLock()
 
     def is_regular(self, descriptor: int) -> bool:
@@ -136,13 +150,13 @@ class PowerSystem(SystemCalls):
     def unlinked_size(self, descriptor: int) -> int:
         return len(self._open[descriptor].content)
 
-    def killed(self) -> "PowerSystem":
+    def killed(self) -> "MemoryFileSystem":
         """Return the file system after all its processes were killed."""
-        return PowerSystem(self.root)
+        return MemoryFileSystem(self.root)
 
-    def unplugged(self, random: Random) -> "PowerSystem":
+    def unplugged(self, random: Random) -> "MemoryFileSystem":
         """Return the file system after a power failure."""
-        return PowerSystem(self.root.after_power_loss(random))
+        return MemoryFileSystem(self.root.after_power_loss(random))
 
     @contextmanager
     def _call(self, name: str) -> Iterator[None]:
@@ -150,7 +164,7 @@ class PowerSystem(SystemCalls):
             self.calls += 1
             self.names.append(name)
             if self.stop_at is not None and self.calls >= self.stop_at:
-                raise Crash
+                raise SimulatedCrash
             if self.calls in self.fail_at:
                 raise error(self.fail_at[self.calls])
             yield
@@ -165,7 +179,7 @@ class PowerSystem(SystemCalls):
                 inode.sync()
         except OSError:
             if not inode.is_folder:
-                inode.since.clear()
+                inode.unsynced.clear()
             raise
 
     def _find(self, path: str) -> Inode:
@@ -178,22 +192,26 @@ class PowerSystem(SystemCalls):
             inode = inode.entries[part]
         return inode
 
-    def _change(self, inode: Inode, change: Change) -> None:
+    def _parent_of(self, path: str) -> Inode:
+        return self._find(str(PurePosixPath(path).parent))
+
+    def _change(self, inode: Inode, change: InodeChange) -> None:
         change(inode, None)
-        inode.since.append(change)
+        inode.unsynced.append(change)
 
     def open(self, path: str, flags: int, mode: int = 0o777) -> int:  # type: ignore[override]
         creates = bool(flags & os.O_CREAT)
         with self._call("create" if creates else "open"):
-            folder, name = self._find(str(PurePosixPath(path).parent)), PurePosixPath(path).name
+            folder = self._parent_of(path)
+            name = PurePosixPath(path).name
             if creates and name not in folder.entries:
                 self._change(folder, linked(name, Inode(is_folder=False)))
             inode = self._find(path)
             if flags & os.O_TRUNC and inode.content:
                 self._change(inode, truncated(0))
-            self._next += 1
-            self._open[self._next] = inode
-            return self._next
+            self._last_descriptor += 1
+            self._open[self._last_descriptor] = inode
+            return self._last_descriptor
 
     def close(self, descriptor: int) -> None:
         with self._call("close"):
@@ -207,7 +225,7 @@ class PowerSystem(SystemCalls):
     def pwrite(self, descriptor: int, data: bytes, offset: int) -> int:  # type: ignore[override]
         """Write only a part of long data: the caller must call again."""
         with self._call("pwrite"):
-            part = bytes(data)[: max(SECTOR, len(data) // 2)]
+            part = bytes(data)[: max(SECTOR_BYTES, len(data) // 2)]
             self._change(self._open[descriptor], written(part, offset))
             return len(part)
 
@@ -224,17 +242,17 @@ class PowerSystem(SystemCalls):
     def rename(self, old: str, new: str) -> None:  # type: ignore[override]
         with self._call("rename"):
             inode = self._find(old)
-            folder = self._find(str(PurePosixPath(new).parent))
+            folder = self._parent_of(new)
             self._change(folder, linked(PurePosixPath(new).name, inode, PurePosixPath(old).name))
 
     def unlink(self, path: str) -> None:  # type: ignore[override]
         with self._call("unlink"):
             self._find(path)
-            self._change(self._find(str(PurePosixPath(path).parent)), linked(PurePosixPath(path).name, None))
+            self._change(self._parent_of(path), linked(PurePosixPath(path).name, None))
 
     def mkdir(self, path: str, mode: int = 0o777) -> None:  # type: ignore[override]
         with self._call("mkdir"):
-            folder = self._find(str(PurePosixPath(path).parent))
+            folder = self._parent_of(path)
             self._change(folder, linked(PurePosixPath(path).name, Inode(is_folder=True)))
 
     def listdir(self, path: str) -> list[str]:  # type: ignore[override]
@@ -262,11 +280,12 @@ class PowerSystem(SystemCalls):
     def put(self, path: str, content: bytes) -> None:
         """Replace the content of a file, as damage would."""
         inode = self._find(path)
-        inode.since.clear()
-        inode.durable_content, inode.content = content, bytearray(content)
+        inode.unsynced.clear()
+        inode.content = bytearray(content)
+        inode.durable_content = content
 
     def remove(self, path: str) -> None:
-        folder = self._find(str(PurePosixPath(path).parent))
+        folder = self._parent_of(path)
         self._change(folder, linked(PurePosixPath(path).name, None))
         folder.sync()
 

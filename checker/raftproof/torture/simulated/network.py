@@ -16,6 +16,9 @@ from raftimpl.server.node.node import Node
 from raftimpl.server.transport.tcp import TcpTransport
 from raftproof.torture.simulated.virtual_time import Host, ProcessLoop
 
+JITTER_S = 0.002
+"""The greatest random delay of data on a network without faults."""
+
 RETRANSMISSION_S = 0.1
 
 BROKEN_AFTER_S = 5.0
@@ -29,7 +32,7 @@ class NetworkConditions:
     The others apply to the messages of Raft: probabilities of loss and duplication, and a delay that reorders them.
     """
 
-    jitter_s: float = 0.002
+    jitter_s: float = JITTER_S
     loss: float = 0.0
     duplication: float = 0.0
     reordering_s: float = 0.0
@@ -64,7 +67,7 @@ class NetworkedProcess(ProcessLoop):
         super().__init__(host)
         self.host_name = host_name
         self.network = network
-        self.sockets: dict[VirtualSocket, None] = {}
+        self.sockets: dict[VirtualSocket, None] = {}  # an ordered set, so that runs repeat
 
     def close_sockets(self, unnoticed_s: float = 0.0) -> None:
         """End all connections. If the host has lost power, its unsent data is lost, and others notice that later."""
@@ -80,9 +83,10 @@ class NetworkedProcess(ProcessLoop):
         if listener is None or listener.process.is_killed or self.is_killed:
             raise ConnectionRefusedError(f"no server listens at {host}:{port}")
         near = VirtualSocket(self)
-        near.peer = VirtualSocket(listener.process)
-        near.peer.peer = near
-        listener.add(near.peer)
+        far = VirtualSocket(listener.process)
+        near.peer = far
+        far.peer = near
+        listener.add(far)
         return near.attach(protocol_factory())
 
     async def connect_accepted_socket(self, protocol_factory: Any, sock: Any, **_: Any) -> Any:
@@ -105,6 +109,7 @@ class VirtualSocket(asyncio.Transport):
 
     peer: "VirtualSocket"
     has_power = True
+    """False after its host has lost power: the data that is still on its way is dropped."""
 
     def __init__(self, process: NetworkedProcess) -> None:
         super().__init__({"socket": self})
@@ -152,11 +157,14 @@ class VirtualSocket(asyncio.Transport):
             self._transmit()
 
     def _transmit(self) -> None:
+        """Schedule the arrival of the first segment. Only one is scheduled at a time, so they stay in order."""
         first = self._sent[0]
         speed = min(self._network.bytes_per_s.get(end.process.host_name, inf) for end in (self, self.peer))
-        self._true_loop.call_at(max(first.due, self._true_loop.time()) + len(first.data) / speed, self._arrive)
+        start = max(first.due, self._true_loop.time())
+        self._true_loop.call_at(start + len(first.data) / speed, self._arrive)
 
     def _arrive(self) -> None:
+        """Deliver the first segment. Over a cut link, retransmit it until the connection breaks."""
         if (self.process.host_name, self.peer.process.host_name) in self._network.cut:
             if self._true_loop.time() < self._sent[0].due + BROKEN_AFTER_S:
                 self._true_loop.call_later(RETRANSMISSION_S, self._arrive)
@@ -174,7 +182,8 @@ class VirtualSocket(asyncio.Transport):
 
     def _read(self) -> None:
         while self._protocol and self._unread and not self.is_closing():
-            if data := self._unread.popleft():
+            data = self._unread.popleft()
+            if data:
                 self._protocol.data_received(data)
             else:
                 self._protocol.eof_received()
@@ -230,7 +239,8 @@ class SimulatedTransport(TcpTransport):
         conditions = process.network.conditions
         if random.random() < conditions.loss:
             return
-        for _ in range(2 if random.random() < conditions.duplication else 1):
+        copies = 2 if random.random() < conditions.duplication else 1
+        for _ in range(copies):
             if conditions.reordering_s and not isinstance(message, InstallSnapshot):  # it has its own connection
                 process.call_later(random.uniform(0, conditions.reordering_s), super().send, to, message, clock)
             else:

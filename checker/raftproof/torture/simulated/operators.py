@@ -9,6 +9,7 @@ from contextlib import suppress
 from typing import Any, TypeVar
 
 from raftimpl.server.backend import NodeBackend
+from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.logs import logger
 from raftimpl.store import errors
 from raftimpl.store.requests import Member
@@ -25,6 +26,7 @@ SPARES = 2
 """The number of servers by which operators may grow a cluster."""
 
 TIMEOUTS_S = (0.02, 0.2, 2.0, 2.0)
+"""Each call takes one of these. The short ones leave its outcome unknown."""
 
 RETRY_DELAY_S = 0.1
 
@@ -45,7 +47,7 @@ async def call(cluster: VirtualCluster, name: str, request: Callable[[NodeBacken
     return result
 
 
-async def insist(
+async def retry(
     cluster: VirtualCluster,
     name: str,
     request: Callable[[NodeBackend], Coroutine[Any, Any, object]],
@@ -76,14 +78,16 @@ async def list_members(cluster: VirtualCluster) -> tuple[Member, ...]:
             return members
 
 
-def require_voter(cluster: VirtualCluster, member: Member, claim: str) -> None:
+def require_voter(cluster: VirtualCluster, member: Member, observation: str) -> None:
     if member.number not in cluster.committed.voters | cluster.committed.removed:
-        cluster.findings.append(Finding("members", f"server {member.number} {claim}, but no such change is committed"))
+        cluster.findings.append(
+            Finding("members", f"server {member.number} {observation}, but no such change is committed")
+        )
 
 
 async def add(cluster: VirtualCluster, url: str, as_learner: bool) -> None:
     """Add a member, start it, and promote it if it was added as a learner."""
-    await insist(cluster, f"member add {url}", lambda api: api.add_member((url,), as_learner), errors.peer_url_exists())
+    await retry(cluster, f"member add {url}", lambda api: api.add_member((url,), as_learner), errors.peer_url_exists())
     added = [member for member in await list_members(cluster) if member.peer_urls == (url,)]
     if len(added) != 1:
         cluster.findings.append(Finding("members", f"after its addition, {len(added)} members have the URL {url}"))
@@ -91,7 +95,7 @@ async def add(cluster: VirtualCluster, url: str, as_learner: bool) -> None:
     [member] = added
     cluster.counts["added servers"] += 1
 
-    def options() -> Any:
+    def options() -> ServerOptions:
         others = (f"{other.name}={other.url}" for other in cluster.active if other.url != url)
         return options_for(f"s{member.number}", url, others, initial_cluster_state="existing", **cluster.options)
 
@@ -100,11 +104,12 @@ async def add(cluster: VirtualCluster, url: str, as_learner: bool) -> None:
     while server.latest is None:
         await asyncio.sleep(RETRY_DELAY_S)
         server.options = options()  # for the next attempt: the other servers may be gone
-    final = errors.member_not_learner(), errors.member_not_found()
-    if as_learner and await insist(
-        cluster, f"member promote {server.name}", lambda api: api.promote_member(member.id), *final
-    ):
-        require_voter(cluster, member, "was promoted")
+    if as_learner:
+        final_errors = (errors.member_not_learner(), errors.member_not_found())
+        if await retry(
+            cluster, f"member promote {server.name}", lambda api: api.promote_member(member.id), *final_errors
+        ):
+            require_voter(cluster, member, "was promoted")
 
 
 async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) -> bool:
@@ -119,7 +124,7 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
             cluster.may_be_removed.add(member.number)
             continue
         except RefusedError as error:
-            if error.__cause__ != errors.member_not_found():
+            if error.__cause__ != errors.member_not_found():  # otherwise, an earlier request has removed it
                 continue
         else:
             cluster.may_be_removed.add(member.number)
@@ -134,8 +139,9 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
 
 
 async def addition(cluster: VirtualCluster, fault: Fault) -> None:
-    on_order = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
-    if cluster.servers + on_order < cluster.founders + SPARES:
+    """Add a server, if the cluster may still grow. The additions of other operators count, finished or not."""
+    pending = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
+    if cluster.servers + pending < cluster.founders + SPARES:
         cluster.counts["new machines"] += 1
         await add(cluster, f"http://new{cluster.counts['new machines']}:1", as_learner=fault.amount < 0.5)
 
@@ -176,12 +182,12 @@ async def move(cluster: VirtualCluster, fault: Fault) -> None:
     server = cluster.active[fault.victim]
     if server.latest is None or server in cluster.switched_off or cluster.moving.locked():
         return
-    id = server.latest.backend.member_id
+    member_id = server.latest.backend.member_id
     cluster.counts["moved servers"] += 1
     url = f"http://{server.host_name}:{1 + cluster.counts['moved servers']}"
     async with cluster.moving:
         name = f"member update {server.name} {url}"
-        if await insist(cluster, name, lambda api: api.update_member(id, (url,)), errors.member_not_found()):
+        if await retry(cluster, name, lambda api: api.update_member(member_id, (url,)), errors.member_not_found()):
             server.kill()
             server.options = moved(server.options, url)
             cluster.start(server)
@@ -197,11 +203,13 @@ async def concurrent_changes(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def backup(cluster: VirtualCluster, fault: Fault) -> None:
+    """Save a backup. It must contain the writes that were acknowledged before the first attempt."""
+    acknowledged = list(cluster.history.successful)
+
     async def save(backend: NodeBackend) -> None:
         cluster.backups.append(Backup(await save_snapshot(backend), acknowledged))
 
-    acknowledged = list(cluster.history.successful)
-    await insist(cluster, "snapshot save", save)
+    await retry(cluster, "snapshot save", save)
 
 
 async def transfer(cluster: VirtualCluster, fault: Fault) -> None:

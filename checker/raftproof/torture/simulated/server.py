@@ -36,6 +36,8 @@ TIMING = Timing(heartbeat_interval=0.05, election_timeout=0.3, request_timeout=1
 SLOW_MACHINE_TIMING = TIMING._replace(work_slice=0, work_pause=0.002)
 """Every entry is applied as if it were large: other requests are served between its steps."""
 
+SLOW_MACHINE_PROBABILITY = 0.25
+
 LIMITS = Limits(batch_requests=8, append_entries=4, inputs=16, snapshot_entries=12, catch_up_entries=4)
 """Small, so that logs are compacted and snapshots sent all the time."""
 
@@ -126,7 +128,7 @@ class VirtualServer:
     async def _run(self, process: NetworkedProcess) -> None:
         bind_contextvars(server=self.name)
         system = ProcessSystem(self.disk, process, Random(self._random.random()))
-        timing = SLOW_MACHINE_TIMING if self._random.random() < 0.25 else TIMING
+        timing = SLOW_MACHINE_TIMING if self._random.random() < SLOW_MACHINE_PROBABILITY else TIMING
         try:
             configuration = configuration_of(self.options, system)._replace(timing=timing, limits=self.limits)
             async with started(configuration, self._build, system, lambda _: self.recorder) as server:
@@ -168,16 +170,18 @@ def options_for(name: str, url: str, others: Iterable[str], **more: Any) -> Serv
 
 
 def founder_options(servers: int, **more: Any) -> list[ServerOptions]:
+    """Return the options of each server of a new cluster."""
     urls = {name: f"http://{name}:1" for name in NAMES[:servers]}
-    return [
-        options_for(name, url, (f"{other}={urls[other]}" for other in urls if other != name), **more)
-        for name, url in urls.items()
-    ]
+    options = []
+    for name, url in urls.items():
+        others = [f"{other}={urls[other]}" for other in urls if other != name]
+        options.append(options_for(name, url, others, **more))
+    return options
 
 
 def moved(options: ServerOptions, url: str) -> ServerOptions:
     """Return the options of a server with another peer URL."""
-    others = options.initial_cluster.split(",")[1:]
+    others = options.initial_cluster.split(",")[1:]  # `options_for` puts the server itself first
     return replace(options, listen_peer_urls=url, initial_cluster=",".join([f"{options.name}={url}", *others]))
 
 

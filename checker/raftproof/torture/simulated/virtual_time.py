@@ -22,7 +22,8 @@ class _VirtualSelector(selectors.SelectSelector):
 
     def __init__(self, end: float) -> None:
         super().__init__()
-        self.now, self._end = 0.0, end
+        self.now = 0.0
+        self._end = end
 
     def select(self, timeout: float | None = None) -> list[Any]:
         if timeout is None:
@@ -56,14 +57,19 @@ class Host:
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.true_loop = loop
         self.rate = 1.0
-        self._since = self._shown = loop.time()
+        self._since = loop.time()
+        """The true time of the last change of rate."""
+        self._shown = self._since
+        """The time that the clock showed then, plus all jumps since."""
 
     def time(self) -> float:
         return self._shown + (self.true_loop.time() - self._since) * self.rate
 
     def set_rate(self, rate: float) -> None:
         """Change the speed of the clock from now on."""
-        self._shown, self._since, self.rate = self.time(), self.true_loop.time(), rate
+        self._shown = self.time()
+        self._since = self.true_loop.time()
+        self.rate = rate
 
     def jump(self, seconds: float) -> None:
         """Set the clock forward, as after a suspend; timers that are already set keep their time."""

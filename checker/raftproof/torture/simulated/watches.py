@@ -2,6 +2,7 @@
 
 import sys
 from collections.abc import AsyncIterator, Sequence
+from itertools import zip_longest
 from typing import NamedTuple
 
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
@@ -17,7 +18,7 @@ FIRST_REVISION = 1
 """Watches start at the first revision, which still exists: clients of torture compact nothing."""
 
 
-class Change(NamedTuple):
+class KeyChange(NamedTuple):
     """A change of a key at a revision; the value is None for a deletion."""
 
     revision: int
@@ -29,7 +30,7 @@ class WatchClient:
     """Watches all keys of one server process from the first revision on. `received` has the received changes."""
 
     def __init__(self, backend: NodeBackend) -> None:
-        self.received: list[Change] = []
+        self.received: list[KeyChange] = []
         self._backend = backend
 
     async def receive(self) -> None:
@@ -37,7 +38,7 @@ class WatchClient:
         responses = Watch(self._backend, hub).watch(all_keys())
         try:
             async for response in responses:
-                self.received += map(change, response.events)
+                self.received += map(change_of, response.events)
         finally:
             await responses.aclose()
             await hub.stop()
@@ -52,25 +53,23 @@ async def all_keys() -> AsyncIterator[rpc.WatchRequest]:
     yield rpc.WatchRequest(create_request=create)
 
 
-def change(event: mvcc.Event) -> Change:
+def change_of(event: mvcc.Event) -> KeyChange:
     value = None if event.type == mvcc.Event.DELETE else event.kv.value
-    return Change(event.kv.mod_revision, event.kv.key, value)
+    return KeyChange(event.kv.mod_revision, event.kv.key, value)
 
 
-def store_changes(store: Store) -> list[Change]:
-    return [
-        Change(revision, event.kv.key, None if event.is_deletion else event.kv.value)
-        for revision, events in store.changes(FIRST_REVISION, sys.maxsize)
-        for event in events
-    ]
+def store_changes(store: Store) -> list[KeyChange]:
+    changes: list[KeyChange] = []
+    for revision, events in store.changes(FIRST_REVISION, sys.maxsize):
+        changes += [
+            KeyChange(revision, event.kv.key, None if event.is_deletion else event.kv.value) for event in events
+        ]
+    return changes
 
 
-def watch_differences(name: str, received: Sequence[Change], stored: Sequence[Change]) -> Sequence[Finding]:
+def watch_differences(name: str, received: Sequence[KeyChange], stored: Sequence[KeyChange]) -> Sequence[Finding]:
     """Return the first difference between the received changes and the store's."""
-    for number in range(max(len(received), len(stored))):
-        got, expected = [next(iter(changes[number : number + 1]), None) for changes in (received, stored)]
+    for number, (got, expected) in enumerate(zip_longest(received, stored), 1):
         if got != expected:
-            return [
-                Finding("watches", f"event {number + 1} of a watch of {name} is {got}; in the store it is {expected}")
-            ]
+            return [Finding("watches", f"event {number} of a watch of {name} is {got}; in the store it is {expected}")]
     return []

@@ -23,7 +23,7 @@ from raftimpl.server.node.interfaces import Disk
 from raftimpl.server.node.snapshotter import load_machine
 from raftimpl.server.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, Epochs, Folder
 from raftimpl.server.storage.files import Files
-from raftproof.torture.simulated.file_system import PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.server.storage.folders import opened
 
 
@@ -341,7 +341,7 @@ def test_a_file_in_place_of_the_folder(tmp_path: Path) -> None:
     ],
 )
 def test_errors_name_the_file_and_say_what_to_do(number: int, text: str) -> None:
-    system = PowerSystem()
+    system = MemoryFileSystem()
     system.mkdir("/data")
     system.names.clear()
     system.calls = 0

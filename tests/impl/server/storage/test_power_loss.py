@@ -12,14 +12,14 @@ import pytest
 from raftimpl.core.types import Persist, Snapshot
 from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Folder
-from raftproof.torture.simulated.file_system import Crash, PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.server.storage import folders
 from tests.impl.server.storage.writes import folded, next_write
 
 PATH = Path("/data/server")
 
 
-def opened(system: PowerSystem) -> Folder:
+def opened(system: MemoryFileSystem) -> Folder:
     return folders.opened(PATH, segment_bytes=900, system=system)
 
 
@@ -33,7 +33,7 @@ class Life:
         self.incarnation = 0
         self.is_closing = False
 
-    async def live(self, system: PowerSystem, rounds: int = 2) -> None:
+    async def live(self, system: MemoryFileSystem, rounds: int = 2) -> None:
         """Use all operations of a disk."""
         folder = opened(system)
         self.check(folder)
@@ -97,17 +97,17 @@ async def each(chunks: list[bytes]) -> AsyncIterator[bytes]:
         yield chunk
 
 
-def crashed(life: Life, stop_at: int, system: PowerSystem | None = None) -> PowerSystem | None:
+def crashed(life: Life, stop_at: int, system: MemoryFileSystem | None = None) -> MemoryFileSystem | None:
     """Crash before a system call; return the system, None if it needs fewer calls."""
-    system = system or PowerSystem()
+    system = system or MemoryFileSystem()
     system.stop_at = stop_at
-    with contextlib.suppress(Crash, DiskError):
+    with contextlib.suppress(SimulatedCrash, DiskError):
         asyncio.run(life.live(system))
     return system if system.calls >= stop_at else None
 
 
 def count_of_calls() -> int:
-    system = PowerSystem()
+    system = MemoryFileSystem()
     asyncio.run(Life().live(system))
     return system.calls
 
@@ -144,7 +144,7 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
 def test_error_in_every_system_call(part: int, number: int) -> None:
     """The error is reported, nothing more is written, and no fsynced data is lost."""
     for fail_at in range(1 + part, count_of_calls() + 1, 4):
-        life, system = Life(), PowerSystem()
+        life, system = Life(), MemoryFileSystem()
         system.fail_at = {fail_at: number}
         with contextlib.suppress(DiskError):
             asyncio.run(life.live(system))
@@ -155,7 +155,7 @@ def test_error_in_every_system_call(part: int, number: int) -> None:
         check_after_power_loss(life, system)
 
 
-def check_after_power_loss(life: Life, system: PowerSystem) -> None:
+def check_after_power_loss(life: Life, system: MemoryFileSystem) -> None:
     for chance in range(4):
         folder = opened(system.unplugged(Random(chance)))
         life.check(folder, is_glimpse=True)
@@ -166,7 +166,7 @@ def check_after_power_loss(life: Life, system: PowerSystem) -> None:
 def test_crash_after_crash(seed: int) -> None:
     """Crashes and power failures, also while the folder is opened and repaired."""
     random = Random(seed)
-    life, system = Life(seed), PowerSystem()
+    life, system = Life(seed), MemoryFileSystem()
     for _ in range(8):
         crashed(life, random.randrange(1, 160), system)
         system = system.killed() if random.random() < 0.5 else system.unplugged(random)

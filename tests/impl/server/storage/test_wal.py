@@ -13,7 +13,7 @@ from raftimpl.core.types import Entry, InvariantViolationError, Persist, Snapsho
 from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.wal import Identity, Replay, WriteAheadLog, create_log, damaged
-from raftproof.torture.simulated.file_system import Crash, PowerSystem
+from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.server.storage.writes import folded, next_write, some_writes
 
 FOLDER, SYNCED = Path("/wal"), Path("/synced")
@@ -22,8 +22,8 @@ IDENTITY = Identity(7, 1)
 randoms = st.integers(0, 1 << 32).map(Random)
 
 
-def empty_log() -> PowerSystem:
-    system = PowerSystem()
+def empty_log() -> MemoryFileSystem:
+    system = MemoryFileSystem()
     system.mkdir(str(FOLDER))
     create_log(Files(system), FOLDER, SYNCED, IDENTITY)
     return system
@@ -32,17 +32,17 @@ def empty_log() -> PowerSystem:
 class Opened(WriteAheadLog):
     """An open and repaired log."""
 
-    def __init__(self, system: PowerSystem, segment_bytes: int) -> None:
+    def __init__(self, system: MemoryFileSystem, segment_bytes: int) -> None:
         super().__init__(Files(system), FOLDER, SYNCED, IDENTITY)
         self.segment_bytes = segment_bytes
         self.repaired = self.repair()
 
 
-def opened(system: PowerSystem, segment_bytes: int = 700) -> Opened:
+def opened(system: MemoryFileSystem, segment_bytes: int = 700) -> Opened:
     return Opened(system, segment_bytes)
 
 
-def write_all(system: PowerSystem, random: Random, writes: list[Persist], segment_bytes: int = 700) -> int:
+def write_all(system: MemoryFileSystem, random: Random, writes: list[Persist], segment_bytes: int = 700) -> int:
     """Write in batches, and crash during the last one. Return the number of fsynced records."""
     log = opened(system, segment_bytes)
     synced = log.records
@@ -54,7 +54,7 @@ def write_all(system: PowerSystem, random: Random, writes: list[Persist], segmen
             if random.random() < 0.3:
                 log.discard()
     system.stop_at = system.calls + 2  # at most one system call more: the write, or the beginning of another segment
-    with contextlib.suppress(Crash):
+    with contextlib.suppress(SimulatedCrash):
         log.write(log.take_batch())
     return synced
 
@@ -98,7 +98,7 @@ def test_damage_is_refused_or_was_never_synced(random: Random, count: int, data:
         assert log.recovered.durable == folded(writes[: log.records])
 
 
-def opened_or_refused(system: PowerSystem, refusal: str) -> Opened | None:
+def opened_or_refused(system: MemoryFileSystem, refusal: str) -> Opened | None:
     """Open the log; return None if it is refused with this error."""
     refused = None
     try:
@@ -109,7 +109,7 @@ def opened_or_refused(system: PowerSystem, refusal: str) -> Opened | None:
     return None
 
 
-def damage_something(system: PowerSystem, data: st.DataObject) -> None:
+def damage_something(system: MemoryFileSystem, data: st.DataObject) -> None:
     paths = ["/synced", *(f"/wal/{name}" for name in system.listing("/wal") if name.endswith(".wal"))]
     path = data.draw(st.sampled_from(paths))
     content = bytearray(system.content(path))
@@ -201,9 +201,9 @@ def test_damage_before_a_later_batch_is_refused_with_an_old_synced_position() ->
     assert opened(system.killed()).records == 0, "without a second batch, the first may not have been fsynced"
 
 
-def three_segments(identity: Identity = IDENTITY, command: bytes = b"x") -> PowerSystem:
+def three_segments(identity: Identity = IDENTITY, command: bytes = b"x") -> MemoryFileSystem:
     """Return a log with three segments of two batches each."""
-    system = PowerSystem()
+    system = MemoryFileSystem()
     system.mkdir(str(FOLDER))
     create_log(Files(system), FOLDER, SYNCED, identity)
     log = WriteAheadLog(Files(system), FOLDER, SYNCED, identity)
