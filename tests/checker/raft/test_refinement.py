@@ -466,7 +466,7 @@ def test_the_specification_is_a_property_of_every_check() -> None:
     assert NAME in {checked.name for checked in raft_properties(Bounds(servers=5))}
 
 
-def test_a_claim_about_a_cluster_of_another_size_is_an_error() -> None:
+def test_a_property_of_a_cluster_of_another_size_is_an_error() -> None:
     before = node(leader(1, (NO_OP,), (1, 0, 0, 0)))
-    with pytest.raises(ModelError, match="claimed of 3 servers; a leader has 4"):
+    with pytest.raises(ModelError, match="is checked for 3 servers; a leader has 4"):
         refines(3).predicate(before, Crash(), Step(node(follower(1, (NO_OP,)))))
