@@ -7,7 +7,8 @@ from typing import Any
 import msgspec
 
 from raftproof.conformance.lockstep import schedules
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter, replay_adapter
+from raftproof.conformance.lockstep.api import judge_adapter, replay_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.errors import FormatError

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from raftproof.conformance import judge_trace
-from raftproof.conformance.lockstep.api import LockstepPlan, drive
+from raftproof.conformance.lockstep.driver import LockstepPlan, drive
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.trace.formats import FormatName
 from raftproof.errors import FormatError

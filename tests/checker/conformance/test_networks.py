@@ -9,7 +9,8 @@ import jsonschema
 import pytest
 
 from raftproof.conformance import judge_lockstep, judge_trace
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter
+from raftproof.conformance.lockstep.api import judge_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.schedules import read_schedule
 from raftproof.conformance.trace.network import NETWORKS

@@ -11,7 +11,7 @@ import pytest
 from adapters.faulty import with_fault
 from raftproof.conformance import ScriptedCluster, scripted
 from raftproof.conformance.lockstep.adapter import AdapterProcess
-from raftproof.conformance.lockstep.api import LockstepPlan, drive
+from raftproof.conformance.lockstep.driver import LockstepPlan, drive
 from tests.support.toolchains import adapter
 from tests.system.adapters.support import (
     applied,

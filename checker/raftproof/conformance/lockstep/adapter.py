@@ -20,10 +20,14 @@ from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError, 
 from raftproof.errors import UsageError
 from raftproof.lines import MAX_LINE_BYTES
 
-STDERR_LINES, STDERR_LINE_BYTES = 20, 2_000
-"""Number of last stderr lines in error messages, and maximum length of each."""
+STDERR_LINES = 20
+"""Number of last stderr lines in error messages."""
 
-RESPONSE_TIMEOUT_S, MAX_RESPONSE_TIMEOUT_S = 60.0, 1e6
+STDERR_LINE_BYTES = 2_000
+READ_BYTES = 65_536
+
+RESPONSE_TIMEOUT_S = 60.0
+MAX_RESPONSE_TIMEOUT_S = 1e6
 
 TIME_CHECKS = 10
 """Number of checks within one timeout."""
@@ -56,8 +60,10 @@ class AdapterProcess:
         self._start()
 
     def _start(self) -> None:
-        self._has_responded = self._has_failed = False
-        pipe, program = subprocess.PIPE, self._words[0]
+        self._has_responded = False
+        self._has_failed = False
+        pipe = subprocess.PIPE
+        program = self._words[0]
         try:  # in its own session, so that its children can be killed too
             process = subprocess.Popen(self._words, stdin=pipe, stdout=pipe, stderr=pipe, start_new_session=True)
         except FileNotFoundError as error:
@@ -67,23 +73,26 @@ class AdapterProcess:
         assert process.stdin is not None
         assert process.stdout is not None
         assert process.stderr is not None
-        self._process, self._stdin, self._stdout, self._stderr = process, process.stdin, process.stdout, process.stderr
+        self._process = process
+        self._stdin = process.stdin
+        self._stdout = process.stdout
+        self._stderr = process.stderr
         self._unread = bytearray()
-        self._complaints: deque[bytes] = deque(maxlen=STDERR_LINES)
+        self._stderr_lines: deque[bytes] = deque(maxlen=STDERR_LINES)
         self._reader = Thread(target=self._read_stderr, daemon=True)
         self._reader.start()
 
     def _read_stderr(self) -> None:
         with suppress(ValueError, OSError):  # another thread has closed the pipe
             while line := self._stderr.readline(STDERR_LINE_BYTES):
-                self._complaints.append(line)
+                self._stderr_lines.append(line)
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values."""
         if self._has_failed and request["do"] == "begin":
             self.close()
             self._start()
-        self._has_failed = True
+        self._has_failed = True  # until the response has proved valid
         line = self._line(request)
         if len(line) > MAX_LINE_BYTES:
             raise AdapterError(f"{self.name} sent more than {MAX_LINE_BYTES:,} bytes in response to {shown(request)}")
@@ -94,7 +103,8 @@ class AdapterProcess:
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             said = line[:200].decode(errors="replace").strip()
             raise AdapterError(f"{self.name} sent invalid JSON {said!r} in response to {shown(request)}") from error
-        self._has_responded, self._has_failed = True, False
+        self._has_responded = True
+        self._has_failed = False
         return response
 
     def _line(self, request: Mapping[str, Any]) -> bytes:
@@ -110,15 +120,20 @@ class AdapterProcess:
             problem = f"still runs but has not responded to {shown(request)} within {self.timeout:g} s"
         else:
             problem = f"{self._end()} before its response to {shown(request)}"
-        stderr = b"".join(self._complaints).decode(errors="replace").strip()
+        stderr = b"".join(self._stderr_lines).decode(errors="replace").strip()
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
             raise InconclusiveError(text)
         raise StoppedError(text) if self._has_responded else AdapterError(text)
 
     def _exchange(self, request: bytes) -> bytes | None:
-        """Write a request, return the next line; b"" at the end of the output, None on timeout."""
-        stdin, stdout = self._stdin.fileno(), self._stdout.fileno()
+        """Write a request, return the next line; b"" at the end of the output, None on timeout.
+
+        It writes and reads in one loop, in pieces that cannot block: the timeout must also end an adapter that never
+        reads its input.
+        """
+        stdin = self._stdin.fileno()
+        stdout = self._stdout.fileno()
         timeout = CpuTimeout(self._process.pid, self.timeout)
         end = -1
         while end < 0 and len(self._unread) <= MAX_LINE_BYTES:
@@ -129,11 +144,12 @@ class AdapterProcess:
                 except BrokenPipeError:  # the adapter has ended; the end of its stdout shows it
                     request = b""
             if readable:
-                said = os.read(stdout, 1 << 16)
-                if not said:
+                received = os.read(stdout, READ_BYTES)
+                if not received:
                     return b""
-                end = said.find(b"\n") + len(self._unread) if b"\n" in said else -1
-                self._unread += said
+                searched = len(self._unread)
+                self._unread += received
+                end = self._unread.find(b"\n", searched)
             elif timeout.is_over():
                 return None
         line = bytes(self._unread[: end + 1] if end >= 0 else self._unread)
@@ -173,7 +189,8 @@ class CpuTimeout:
     """
 
     def __init__(self, session: int, seconds: float) -> None:
-        self._session, self._left = session, seconds
+        self._session = session
+        self._left = seconds
         self.interval = seconds / TIME_CHECKS
         self._counted = time.monotonic()
         self._waited: float | None = None
@@ -183,8 +200,10 @@ class CpuTimeout:
         if now - self._counted >= self.interval:
             self._counted = now
             waited = cpu_wait_seconds(self._session)
-            before, self._waited = waited if self._waited is None else self._waited, waited
-            self._left -= max(0.0, self.interval - max(0.0, waited - before))  # this process may have waited as well
+            newly_waited = 0.0 if self._waited is None else max(0.0, waited - self._waited)
+            self._waited = waited
+            # One check counts as one interval at most, because this process may have waited for a CPU as well.
+            self._left -= max(0.0, self.interval - newly_waited)
         return self._left <= 0
 
 
@@ -193,9 +212,20 @@ def cpu_wait_seconds(session: int) -> float:
     waited = 0
     for status in Path("/proc").glob("[0-9]*/stat"):
         with suppress(OSError, IndexError):  # the process has ended, or the kernel lacks these figures
-            if int(status.read_bytes().rpartition(b")")[2].split()[3]) == session:
-                waited += sum(int(thread.read_bytes().split()[1]) for thread in status.parent.glob("task/*/schedstat"))
+            if session_of(status) == session:
+                waited += sum(map(waited_nanoseconds, status.parent.glob("task/*/schedstat")))
     return waited / 1e9
+
+
+def session_of(stat: Path) -> int:
+    """Read the session from /proc/PID/stat, where it follows "pid (name) state parent group"."""
+    _, _, after_name = stat.read_bytes().rpartition(b")")
+    return int(after_name.split()[3])
+
+
+def waited_nanoseconds(schedstat: Path) -> int:
+    """Read the time in the run queue from a thread's schedstat, where it follows the time on a CPU."""
+    return int(schedstat.read_bytes().split()[1])
 
 
 def kill(process: subprocess.Popen[bytes]) -> None:

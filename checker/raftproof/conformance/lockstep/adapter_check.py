@@ -1,6 +1,6 @@
 """`--check-adapter`: short scripts that find the usual mistakes of an adapter.
 
-Many of these mistakes only hide behaviour from the judge, so random runs would be accepted.
+Many of these mistakes only hide behaviour from the validator, so random runs would be accepted.
 """
 
 import time
@@ -10,7 +10,6 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError, UnknownStateError
-from raftproof.conformance.lockstep.message_pool import SentMessage
 from raftproof.conformance.lockstep.protocol import (
     Adapter,
     AdapterError,
@@ -19,13 +18,16 @@ from raftproof.conformance.lockstep.protocol import (
     StoppedError,
     ask_adapter,
 )
-from raftproof.conformance.lockstep.run import LockstepRun, deliver_all, recovers
+from raftproof.conformance.lockstep.recovery import deliver_all, recovers
+from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
+from raftproof.conformance.lockstep.sent_messages import SentMessage
 from raftproof.judgement import Judgement, Rejection
 from raftproof.model import Network
 from raftproof.refinement.steps import AppendEntries, TraceStep
 
-SERVERS, SEED = ["1", "2", "3"], 1
+SERVERS = ["1", "2", "3"]
+SEED = 1
 
 ELECTION_ROUNDS = 5
 
@@ -51,7 +53,8 @@ class ScriptedRun(LockstepRun):
 
     def execute(self, event: LockstepEvent) -> bool:
         has_effect = super().execute(event)
-        if found := self.rejection:
+        found = self.rejection
+        if found is not None:
             raise WrongAnswerError(f"{found.event}: breaks {found.rule}: {found.reason}")
         if event.do in self.unsupported:
             raise InconclusiveError(f"{event.do} is not supported: {self.unsupported[event.do]}")
@@ -61,6 +64,21 @@ class ScriptedRun(LockstepRun):
         before = len(self.trace)
         self.execute(LockstepEvent(self.next_number, do, server, crash_after=crash_after))
         return self.trace[before:]
+
+
+class WorkingCluster(NamedTuple):
+    """A run in which all servers have committed an entry."""
+
+    run: ScriptedRun
+    leader: str
+    followers: list[str]
+
+
+class Proposal(NamedTuple):
+    """A waiting message with a newly proposed entry, and the data of this entry."""
+
+    sent: SentMessage
+    data: str | None
 
 
 @dataclass
@@ -79,13 +97,13 @@ class Scripts:
         expect(recovers(run) and run.leaders, "the servers do not elect a leader and all commit its entry")
         return run
 
-    def working(self) -> tuple[ScriptedRun, str, list[str]]:
-        """Return a run in which all servers have committed an entry, its leader and its followers."""
+    def working(self) -> WorkingCluster:
         try:
             run = self.committed()
         except FAILURES as error:
             raise InconclusiveError("it needs a cluster that commits an entry") from error
-        return run, run.leaders[0], [server for server in SERVERS if server != run.leaders[0]]
+        leader = run.leaders[0]
+        return WorkingCluster(run, leader, [server for server in SERVERS if server != leader])
 
     def begin_again(self) -> None:
         self.empty()
@@ -101,17 +119,19 @@ class Scripts:
                 expect(not (step.state.term or step.state.last), f"{step.server} starts with a term or entries")
 
     def specified(self) -> None:
-        for difference in self.working()[0].validator.differences.values():
+        for difference in self.working().run.validator.differences.values():
             expect(difference.is_allowed, str(difference))
 
     def deterministic(self) -> None:
-        first, second = (self.working()[0].descriptions.values() for _ in range(2))
+        first = self.working().run.descriptions.values()
+        second = self.working().run.descriptions.values()
         for one, other in zip(first, second, strict=False):
             expect(one == other, f"first {one}; then {other}")
 
     def data(self) -> None:
         run, leader, _ = self.working()
-        first, second = (proposal(run, leader)[1] for _ in range(2))
+        first = proposal(run, leader).data
+        second = proposal(run, leader).data
         expect(first != second, f"two different values both have the data {first!r}")
 
     def heartbeat(self) -> None:
@@ -141,7 +161,7 @@ class Scripts:
     def duplicate(self) -> None:
         run, leader, _ = self.working()
         expect(run.network is Network.DUPLICATING, f"the network is {run.network}", NotApplicableError)
-        sent, _ = proposal(run, leader)
+        sent = proposal(run, leader).sent
         expect(run.execute(sent.delivery(run.next_number)), "the first delivery has no step", InconclusiveError)
         expect(run.execute(sent.delivery(run.next_number)), f"no step for the second delivery of {sent.message}")
 
@@ -153,7 +173,7 @@ class Scripts:
 
     def durable(self) -> None:
         run, _, followers = self.working()
-        for server in followers:  # the judge knows their votes and acknowledgements
+        for server in followers:  # the validator knows their votes and acknowledgements
             run.steps_of("crash", server)
             run.steps_of("restart", server)
         expect(recovers(run), "the restarted servers commit no new entry")
@@ -169,14 +189,14 @@ class Scripts:
             expect(written + sent <= effects, f"crash_after {effects}: {written} entries written, {sent} messages sent")
 
 
-def proposal(run: ScriptedRun, leader: str) -> tuple[SentMessage, str | None]:
-    """Propose a value; return a waiting message with its entry, and the data of the entry."""
+def proposal(run: ScriptedRun, leader: str) -> Proposal:
+    """Propose a value, and let the leader send it."""
     deliver_all(run)
     run.steps_of("propose", leader)
     run.steps_of("heartbeat", leader)
     for sent in run.messages.waiting:
         if isinstance(sent.message, AppendEntries) and sent.message.entries:
-            return sent, sent.message.entries[-1].data
+            return Proposal(sent, sent.message.entries[-1].data)
     raise InconclusiveError("the leader sends no entry after propose and heartbeat")
 
 
@@ -280,14 +300,16 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
 
     Raises AdapterError if the first response is invalid.
     """
-    started, scripts = time.monotonic(), Scripts(adapter, network, allow)
+    started = time.monotonic()
+    scripts = Scripts(adapter, network, allow)
     try:
         scripts.begin()
     except InconclusiveError as error:  # each question would wait as long
         why = f"{error}; does the adapter flush its output after each line?"
         return Judgement(adapter.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
     results: dict[str, str] = {}
-    rejection, why = None, ""
+    rejection = None
+    why = ""
     for number, (script, text, advice) in enumerate(QUESTIONS, 1):
         try:
             script(scripts)
@@ -296,8 +318,19 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
             results[text] = f"NO: {error}\n    advice: {advice}"
             rejection = rejection or Rejection(f"question {number}", text, "Adapter", str(error))
         except InconclusiveError as error:
-            results[text], why = f"NOT ASKED: {error}", why or str(error)
+            results[text] = f"NOT ASKED: {error}"
+            why = why or str(error)
         except NotApplicableError as error:
             results[text] = f"does not apply: {error}"
-    passed, seconds = list(results.values()).count("yes"), time.monotonic() - started
-    return AdapterJudgement(adapter.name, passed, "questions", "the protocol", (), rejection, why, results, seconds)
+    passed = list(results.values()).count("yes")
+    seconds = time.monotonic() - started
+    return AdapterJudgement(
+        adapter.name,
+        passed,
+        "questions",
+        "the protocol",
+        rejection=rejection,
+        why=why,
+        details=results,
+        seconds=seconds,
+    )

@@ -16,32 +16,40 @@ BEGIN = 0
 
 
 class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
-    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shrunk.
-
-    `number` (from 1) identifies it, also after earlier events have been removed. A delivery names its message by
-    origin, not by the adapter's id: of the messages that `sender` sent to `server` during the event `source`, the one
-    at `position`. With `crash_after`, the server crashes within the step, after this many effects (writes to disk and
-    sent messages). A change makes `member` a voter or a learner, or removes it.
-    """
+    """An event of a run. Its meaning does not depend on earlier events, so a schedule can be shrunk."""
 
     number: int
+    """Its identity, from 1. It stays the same when earlier events are removed."""
     do: EventKind
     server: str
+
+    # A delivery names its message by origin, not by the adapter's id: of the messages that `sender` sent to `server`
+    # during the event `source`, the one at `position`.
     sender: str | None = None
     source: int = BEGIN
     position: int = 0
+
+    # A change makes `member` a voter or a learner, or removes it.
     member: str | None = None
     to: Membership | None = None
+
     crash_after: int | None = None
+    """If set, the server crashes within the step, after this many effects: writes to disk and sent messages."""
+
+    @property
+    def value(self) -> str:
+        """The value that a proposal appends; it is unique in the run."""
+        return f"w{self.number}"
 
     def request(self, message_id: str | int | None = None) -> dict[str, Any]:
+        """Return the request for the adapter. A delivery needs the adapter's id of its message."""
         request: dict[str, Any] = {"do": self.do}
         if self.do == "deliver":
             request["message"] = message_id
         else:
             request["server"] = self.server
         if self.do == "propose":
-            request["value"] = f"w{self.number}"
+            request["value"] = self.value
         if self.do == "change":
             request |= {"member": self.member, "to": self.to}
         if self.crash_after is not None:
@@ -101,7 +109,8 @@ def faults(response: AdapterResponse, request: Mapping[str, Any]) -> Iterator[st
     """Yield the missing, unexpected and wrong fields of a response."""
     if [response.steps, response.error, response.unsupported].count(None) != 2:
         yield 'expected exactly one of "steps", "error" and "unsupported"'
-    begins, header = request["do"] == "begin" and response.steps is not None, response.header
+    header = response.header
+    begins = request["do"] == "begin" and response.steps is not None
     if begins != (header is not None) or begins != (response.implementation is not None):
         yield 'expected "peer" and "header" in the response to "begin", and only there'
     elif header is not None and header.format != FORMAT:

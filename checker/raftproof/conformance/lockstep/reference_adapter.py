@@ -7,7 +7,7 @@ import argparse
 import json
 import sys
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftimpl import trace
 from raftimpl.core import types as core
@@ -20,11 +20,20 @@ BATCH = 2
 """Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
 
 
+class Sent(NamedTuple):
+    """A message as the implementation has sent it."""
+
+    sender: int
+    to: int
+    message: core.Message
+
+
 class ReferenceAdapter:
     """A cluster of the reference implementation that executes requests."""
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
-        self.name, self._variant = name, variant
+        self.name = name
+        self._variant = variant
 
     def ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
         """Execute a request; return the steps of the servers."""
@@ -36,9 +45,10 @@ class ReferenceAdapter:
             return {"error": f"{type(error).__name__}: {error}"}
 
     def _begin(self, members: Sequence[str], spares: Sequence[str]) -> dict[str, Any]:
-        self._names = names = [*members, *spares]
+        names = [*members, *spares]
+        self._names = names
         self._raft = self._variant(len(members), BATCH, spares=len(spares))
-        self._messages: list[tuple[int, int, core.Message]] = []
+        self._messages: list[Sent] = []  # the id of a message is its position here
         self._disks = [core.DurableState() for _ in names]
         self._servers = [self._raft.start(server) for server in range(len(names))]
         return {
@@ -77,13 +87,14 @@ class ReferenceAdapter:
             if isinstance(output, core.Persist):
                 self._disks[server] = persisted(self._disks[server], output)
         if done == outputs:
-            return self._taken(before, input, after, done)
+            return self._record(before, input, after, done)
         known = trace.known_of_torn_step(before, after, self._disks[server], done)
-        return self._taken(before, input if known is after else None, known, done)
+        return self._record(before, input if known is after else None, known, done)
 
-    def _taken(
+    def _record(
         self, before: core.ServerState, input: core.Input | None, after: core.ServerState, done: Sequence[core.Output]
     ) -> list[dict[str, Any]]:
+        """Keep the new state and the sent messages; return the record of the step, if anything has happened."""
         self._servers[before.id] = after
         if after == before and not done:
             return []
@@ -91,7 +102,7 @@ class ReferenceAdapter:
         sends = [output for output in done if isinstance(output, core.Send)]
         for sent, message in zip(sends, record["sends"], strict=True):
             message["id"] = len(self._messages)
-            self._messages.append((before.id, sent.to, sent.message))
+            self._messages.append(Sent(before.id, sent.to, sent.message))
         return [record]
 
     def _restart(self, server: int) -> dict[str, Any]:

@@ -24,7 +24,8 @@ Begin = Callable[[], LockstepRun]
 def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
     """Begin a run and repeat events up to the first rejection.
 
-    Events without effect are left out. A delivery whose message was not sent is replaced by another on the same link.
+    Events without effect are left out. A delivery whose message was not sent is replaced by another on the same link:
+    once an event is removed, a later one often sends the message instead.
     """
     run = begin()
     done: list[LockstepEvent] = []
@@ -50,11 +51,14 @@ class ScheduleShrinker:
     """
 
     def __init__(self, begin: Begin, rule: str, max_requests: int) -> None:
-        self._begin, self._rule, self._max_requests = begin, rule, max_requests
-        self.runs = self.requests = 0
+        self._begin = begin
+        self._rule = rule
+        self._max_requests = max_requests
+        self.runs = 0
+        self.requests = 0
 
     @property
-    def ended(self) -> bool:
+    def is_exhausted(self) -> bool:
         """Whether the limit of requests is reached."""
         return self.requests >= self._max_requests
 
@@ -65,9 +69,12 @@ class ScheduleShrinker:
         """
         run = self._repeat(events)
         if run is not None:
-            for shorter in shrink(run, attrgetter("events"), lambda fewer: None if self.ended else self._repeat(fewer)):
+            for shorter in shrink(run, attrgetter("events"), self._repeat_within_limit):
                 run = shorter
         return run
+
+    def _repeat_within_limit(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
+        return None if self.is_exhausted else self._repeat(events)
 
     def _repeat(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
         """Repeat events without the impossible ones; return the run if it breaks the rule."""
@@ -123,7 +130,7 @@ def write_schedule(saved: SavedSchedule, path: Path) -> None:
 
 
 def read_schedule(path: Path) -> SavedSchedule:
-    """Read a file. Raises UsageError if it cannot be read or is invalid."""
+    """Read a file. Raises UsageError if it cannot be read, FormatError if it is invalid."""
     try:
         saved = msgspec.json.decode(read_file(path), type=SavedSchedule)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:

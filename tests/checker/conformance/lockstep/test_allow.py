@@ -7,7 +7,9 @@ from typing import Any
 import pytest
 
 from raftproof.conformance import judge_lockstep
-from raftproof.conformance.lockstep.api import HarmSearch, LockstepPlan, drive, judge_adapter
+from raftproof.conformance.lockstep.api import judge_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan, drive
+from raftproof.conformance.lockstep.harm_search import HarmSearch
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.seeds import judge_seeds
 from raftproof.errors import UsageError
@@ -40,7 +42,7 @@ def test_a_harmless_difference_is_accepted_after_the_search() -> None:
         mutant("match-goes-back"), LockstepPlan(steps=800, seed=1, allow=("HandleAcknowledgement",))
     )
     assert judgement.is_accepted, str(judgement)
-    assert "search for a broken promise" in judgement.details
+    assert "search for a violation" in judgement.details
     assert "unsafe" not in str(judgement)
 
 

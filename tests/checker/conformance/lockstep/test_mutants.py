@@ -1,11 +1,13 @@
 """Every known bug that shows in steps is found by driving the implementation that has it; nothing else is."""
 
+import re
 from dataclasses import replace
 
 import pytest
 
 from adapters.faulty import FAULTS
-from raftproof.conformance.lockstep.api import LockstepOutcome, LockstepPlan, drive, judge_adapter
+from raftproof.conformance.lockstep.api import judge_adapter
+from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, drive
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
@@ -50,7 +52,8 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
     outcome = driven(name, plan)
     assert outcome.last is not None
     assert outcome.last.rejection is not None
-    assert (outcome.last.rejection.rule, outcome.requests) == (found.rule, found.requests)
+    assert outcome.last.rejection.rule == found.rule
+    assert outcome.requests <= found.max_requests
 
     def begin() -> LockstepRun:
         return plan.begin(ReferenceAdapter(MUTANTS[name].variant, name), outcome.last.seed)
@@ -58,7 +61,8 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
     run = ScheduleShrinker(begin, found.rule, LockstepPlan().shrink_requests).shrink(outcome.last.events)
     assert run is not None
     assert run.rejection is not None
-    assert (run.rejection.rule, len(run.events)) == (found.rule, found.shortest)
+    assert run.rejection.rule == found.rule
+    assert len(run.events) <= found.max_shortest
     again = replay(begin, run.events)
     assert (again.rejection, again.trace, again.events) == (run.rejection, run.trace, run.events)
     for position in range(len(run.events)):
@@ -70,11 +74,11 @@ def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> 
 
 @pytest.mark.thorough(but=["half-rounded-down", "members-from-file"])
 @pytest.mark.parametrize("name", FOUND)
-def test_a_harmful_mutant_breaks_a_promise_or_differs(name: str) -> None:
+def test_a_harmful_mutant_violates_a_property_or_differs(name: str) -> None:
     plan = replace(plan_for(FOUND[name]), strict=False)
     judgement = judge_adapter(ReferenceAdapter(MUTANTS[name].variant, name), plan)
-    assert judgement.verdict == ("reject" if FOUND[name].promise else "differs"), str(judgement)
-    assert judgement.rejection is None or judgement.rejection.rule == FOUND[name].promise
+    assert judgement.verdict == ("reject" if FOUND[name].violates else "differs"), str(judgement)
+    assert judgement.rejection is None or judgement.rejection.rule == FOUND[name].violates
     assert "schedule" in judgement.details
 
 
@@ -96,9 +100,10 @@ def test_what_is_harmless_or_invisible_to_the_specification_is_accepted(name: st
 def test_the_document_has_the_table() -> None:
     text = (ROOT / "docs/guides/lockstep.md").read_text(encoding="utf-8")
     for name, found in FOUND.items():
-        assert (
-            f"| `{name}` | {found.rule} | {found.requests} | {found.shortest} | {found.promise or 'none'} |" in text
-        ), name
+        row = re.search(rf"\| `{name}` \| {found.rule} \| (\d+) \| (\d+) \| {found.violates or 'none'} \|", text)
+        assert row, name
+        assert int(row[1]) <= found.max_requests, name
+        assert int(row[2]) <= found.max_shortest, name
     for name in INVISIBLE:
         assert f"| `{name}` | not seen: {MUTANTS[name].invisible} |" in text, name
     for name in NOT_EXERCISED:

@@ -15,7 +15,8 @@ import pytest
 from raftproof.conformance import judge_lockstep
 from raftproof.conformance.lockstep import adapter
 from raftproof.conformance.lockstep.adapter import AdapterProcess
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter
+from raftproof.conformance.lockstep.api import judge_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.errors import UsageError

@@ -6,10 +6,13 @@ from typing import Any
 import pytest
 
 from raftproof.conformance import judge_lockstep
-from raftproof.conformance.lockstep.api import LockstepPlan, drive, judge_adapter
+from raftproof.conformance.lockstep.activity import FIGURES
+from raftproof.conformance.lockstep.api import judge_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan, drive
 from raftproof.conformance.lockstep.protocol import LockstepEvent
+from raftproof.conformance.lockstep.recovery import recovers
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.lockstep.run import FIGURES, LockstepRun, recovers
+from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed

@@ -4,9 +4,10 @@ from collections.abc import Mapping
 from itertools import count
 from typing import Any
 
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter, schedule_in_words
+from raftproof.conformance.lockstep.api import judge_adapter, schedule_in_words
+from raftproof.conformance.lockstep.driver import LockstepPlan
+from raftproof.conformance.lockstep.recovery import recovers
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.lockstep.run import recovers
 from raftproof.conformance.lockstep.schedules import schedule_of
 from raftproof.refinement import steps as msg
 from tests.checker.conformance.lockstep.adapters import Ask, Changed, lying

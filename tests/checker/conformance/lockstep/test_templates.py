@@ -6,7 +6,8 @@ import pytest
 
 from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
-from raftproof.conformance.lockstep.api import LockstepPlan, judge_adapter
+from raftproof.conformance.lockstep.api import judge_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan
 from raftproof.conformance.lockstep.script_judge import judge_script_on
 from tests.support import toolchains
 

@@ -1,4 +1,9 @@
-"""The messages of a run: their origins, and which of them the network may still deliver."""
+"""The messages of a run: their origins, and which of them the network may still deliver.
+
+The simulator's `MessagePool` looks similar, but does another job. There a message is a value, and an old one may be
+forgotten, because the model holds the real network. Here this class is the network: it must find any message again by
+its origin when a schedule is replayed or shrunk, and decide whether that delivery is still legal.
+"""
 
 from collections import Counter
 from typing import NamedTuple
@@ -7,15 +12,23 @@ from raftproof.conformance.lockstep.protocol import LockstepEvent
 from raftproof.model import Network
 from raftproof.refinement.steps import Message
 
-Origin = tuple[int, str, int]
-"""The event during which a message was sent, the receiver, and the position among the messages to it."""
+
+class Origin(NamedTuple):
+    """The identity of a message. Unlike the adapter's id, it stays the same when other events are removed."""
+
+    source: int
+    """The number of the event during which it was sent."""
+    to: str
+    position: int
+    """Its position among the messages that this event sent to this receiver."""
 
 
 class SentMessage(NamedTuple):
-    """A sent message. `place` counts the messages of the run."""
+    """A message that a server has sent."""
 
     origin: Origin
-    place: int
+    serial: int
+    """Its position among all messages of the run."""
     message: Message
 
     @property
@@ -23,11 +36,12 @@ class SentMessage(NamedTuple):
         return self.message.sender, self.message.to
 
     def delivery(self, number: int) -> LockstepEvent:
+        """Return the event with this number that delivers the message."""
         source, to, position = self.origin
         return LockstepEvent(number, "deliver", to, self.message.sender, source, position)
 
 
-class MessagePool:
+class SentMessages:
     """All messages of a run.
 
     `waiting` has the messages that were not delivered yet, in the order of sending. Messages that are set aside (late
@@ -40,31 +54,33 @@ class MessagePool:
         self.old: list[SentMessage] = []
         self._sent: dict[Origin, SentMessage] = {}
         self._delivered: set[Origin] = set()
-        self._next: dict[tuple[str, str], int] = {}
+        self._next_serial: dict[tuple[str, str], int] = {}
+        """The lowest serial that may still arrive on each link of a FIFO network."""
 
     def send(self, source: int, messages: tuple[Message, ...]) -> None:
+        """Add the messages that were sent during the event `source`."""
         count: Counter[str] = Counter()
         for message in messages:
-            sent = SentMessage((source, message.to, count[message.to]), len(self._sent), message)
+            sent = SentMessage(Origin(source, message.to, count[message.to]), len(self._sent), message)
             count[message.to] += 1
             self._sent[sent.origin] = sent
             self.waiting.append(sent)
 
     def find(self, event: LockstepEvent) -> SentMessage | None:
         """Return the message of a delivery, None if it does not exist or the network may not deliver it now."""
-        sent = self._sent.get((event.source, event.server, event.position))
+        sent = self._sent.get(Origin(event.source, event.server, event.position))
         return sent if sent is not None and self.may_arrive(sent) else None
 
     def may_arrive(self, sent: SentMessage) -> bool:
         if self.network is Network.DUPLICATING:
             return True
         if self.network is Network.FIFO:
-            return sent.place >= self._next.get(sent.link, 0)
+            return sent.serial >= self._next_serial.get(sent.link, 0)
         return sent.origin not in self._delivered
 
     def delivered(self, sent: SentMessage) -> None:
         self._delivered.add(sent.origin)
-        self._next[sent.link] = sent.place + 1
+        self._next_serial[sent.link] = sent.serial + 1
         if self.network is Network.FIFO:
             self.waiting[:] = [other for other in self.waiting if self.may_arrive(other)]
         else:

@@ -1,0 +1,188 @@
+"""Drive an adapter through the runs of a plan, and add up their results.
+
+The requests are divided into short runs, each with empty disks and a seed of its own. So a rejected schedule is short
+enough to shrink, and a cluster that is stuck wastes only the rest of one run.
+"""
+
+import time
+from collections import Counter
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field, replace
+from typing import NamedTuple
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftproof.conformance.errors import InconclusiveError, UnknownStateError
+from raftproof.conformance.lockstep.protocol import Adapter, LockstepEvent
+from raftproof.conformance.lockstep.recovery import recovers
+from raftproof.conformance.lockstep.run import LockstepRun
+from raftproof.conformance.lockstep.scheduler import LockstepScheduler
+from raftproof.conformance.trace.conditions import allowed_conditions
+from raftproof.engine.simulation.walks import seed_of_walk
+from raftproof.errors import UsageError
+from raftproof.judgement import Difference
+from raftproof.model import Network
+
+STEPS_OF_A_RUN = 400
+"""Requests in a run if the number of runs is not given."""
+
+ProgressCallback = Callable[[int, float], None]
+
+
+@dataclass(frozen=True)
+class LockstepPlan:
+    """The requests to an adapter. The fields are the arguments of `judge_lockstep`. Raises UsageError."""
+
+    servers: int = 3
+    steps: int = 2_000
+    seed: int = 0
+    runs: int | None = None
+    network: Network | None = None
+    max_seconds: float | None = None
+    shrink_requests: int = 100_000
+    """The maximum number of further requests to shrink one schedule."""
+    allow: tuple[str, ...] = ()
+    strict: bool = False
+    spares: int = 0
+
+    def __post_init__(self) -> None:
+        allowed_conditions(self.allow)
+        if not 1 <= self.servers <= MAX_SERVERS:
+            raise UsageError(f"servers must be from 1 to {MAX_SERVERS}, not {self.servers}")
+        if self.steps < 1:
+            raise UsageError(f"steps is too small: {self.steps}")
+        if self.seed < 0:
+            raise UsageError(f"seed is too small: {self.seed}")
+        if self.number_of_runs < 1:
+            raise UsageError(f"runs is too small: {self.runs}")
+        if self.number_of_runs > self.steps:
+            raise UsageError(f"{self.number_of_runs} runs need at least as many steps, not {self.steps}")
+
+    @property
+    def number_of_runs(self) -> int:
+        return max(1, self.steps // STEPS_OF_A_RUN) if self.runs is None else self.runs
+
+    def requests_of_run(self, number: int) -> int:
+        """Return the share of the steps for a run, counted from 0. The first runs get the remainder."""
+        share, remainder = divmod(self.steps, self.number_of_runs)
+        return share + 1 if number < remainder else share
+
+    def timer(self) -> Callable[[], bool]:
+        """Start the clock; return a function that says whether the time is over."""
+        started = time.monotonic()
+        return lambda: self.max_seconds is not None and time.monotonic() - started > self.max_seconds
+
+    def begin(self, adapter: Adapter, seed: int) -> LockstepRun:
+        """Begin a run. Raises InconclusiveError if the adapter does not respond."""
+        names = [str(number) for number in range(1, self.servers + self.spares + 1)]
+        spares = names[self.servers :]
+        return LockstepRun(adapter, names, seed, self.network, spares=spares, allow=self.allow, strict=self.strict)
+
+
+class DifferingRun(NamedTuple):
+    """The seed and the events of a run with a difference."""
+
+    seed: int
+    events: list[LockstepEvent]
+
+
+@dataclass
+class LockstepOutcome:
+    """The result of all runs of an adapter."""
+
+    runs: int = 0
+    requests: int = 0
+    recovery_requests: int = 0
+    """Those of the requests that came after the last fault of a run."""
+    checked: int = 0
+    """The number of judged steps. A request may have none or several."""
+    figures: Counter[str] = field(default_factory=Counter)
+    unsupported: dict[str, str] = field(default_factory=dict)
+    unrecovered: list[int] = field(default_factory=list)
+    """The numbers of the runs that did not recover, from 1."""
+    last: LockstepRun | None = None
+    """The last run; only this one can have a rejection."""
+    why: str = ""
+    """The reason if the runs ended early without a rejection."""
+    differences: dict[str, Difference] = field(default_factory=dict)
+    """The differences from the specification, by the name of the condition."""
+    schedules: dict[str, DifferingRun] = field(default_factory=dict)
+    """The first run with each of the differences."""
+
+    @property
+    def random_requests(self) -> int:
+        """The requests that count as the `steps` of the plan."""
+        return self.requests - self.recovery_requests
+
+    def add(self, run: LockstepRun, random_requests: int) -> None:
+        """Add a run. Its requests after the first `random_requests` were for the recovery."""
+        self.requests += run.requests
+        self.recovery_requests += max(0, run.requests - random_requests)
+        self.checked += run.validator.checked
+        self.figures.update(run.activity.figures)
+        self.unsupported.update(run.unsupported)
+        for name, found in run.validator.differences.items():
+            known = self.differences.get(name)
+            if known is None:
+                self.differences[name] = located(found, f"run {self.runs}")
+                self.schedules[name] = DifferingRun(run.seed, list(run.events))
+            else:
+                self.differences[name] = replace(known, count=known.count + found.count)
+
+
+def located(difference: Difference, run: str) -> Difference:
+    """Return a difference whose place also names its run."""
+    return replace(difference, first=replace(difference.first, where=f"{difference.first.where} of {run}"))
+
+
+def differs(differences: Mapping[str, Difference]) -> bool:
+    """Return whether there is a difference that is not allowed."""
+    return any(not difference.is_allowed for difference in differences.values())
+
+
+def drive(adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | None = None) -> LockstepOutcome:
+    """Execute all runs, or those up to the first rejection."""
+    outcome = LockstepOutcome()
+    started = time.monotonic()
+    is_over = plan.timer()
+    for number in range(plan.number_of_runs):
+        if is_over():
+            break
+        try:
+            run = plan.begin(adapter, seed_of_walk(plan.seed, number))
+        except InconclusiveError as error:
+            outcome.why = str(error)
+            break
+        complete_run(run, plan.requests_of_run(number), outcome, is_over)
+        if run.rejection is not None or outcome.why:
+            return outcome
+        if progress:
+            progress(outcome.random_requests, time.monotonic() - started)
+    if is_over() and not outcome.why:
+        outcome.why = f"time limit reached after {outcome.random_requests:,} of {plan.steps:,} requests"
+    return outcome
+
+
+def complete_run(run: LockstepRun, requests: int, outcome: LockstepOutcome, is_over: Callable[[], bool]) -> None:
+    """Execute the random requests and the recovery of a new run, and add it to the outcome."""
+    outcome.last = run
+    outcome.runs += 1
+    try:
+        recovered = execute_randomly(run, run.seed, requests, is_over)
+        if recovered:
+            outcome.figures["recoveries"] += 1
+        elif recovered is not None:
+            outcome.unrecovered.append(outcome.runs)
+    except InconclusiveError as error:
+        # If a difference has made the state unknown, the answer is "differs", and the next run can begin.
+        is_answered = isinstance(error, UnknownStateError) and differs(run.validator.differences)
+        if not is_answered:
+            outcome.why = str(error)
+    outcome.add(run, requests)
+
+
+def execute_randomly(run: LockstepRun, seed: int, requests: int, is_over: Callable[[], bool]) -> bool | None:
+    """Execute random events until the run has this many requests. Return whether it recovers then, None if unknown."""
+    scheduler = LockstepScheduler(run, seed)
+    while run.requests < requests and run.rejection is None and not is_over():
+        run.execute(scheduler.next())
+    return None if run.rejection or is_over() else recovers(run, is_over)

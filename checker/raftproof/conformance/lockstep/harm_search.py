@@ -1,0 +1,80 @@
+"""Search for a schedule in which a difference from the specification leads to a violated property.
+
+A wrong vote does harm only if the right events follow it, and a random run has usually moved on by then. So the search
+shrinks the schedule that leads to each difference, and continues it from there in many random ways.
+"""
+
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from itertools import cycle
+
+from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.lockstep.driver import DifferingRun, LockstepOutcome, LockstepPlan, execute_randomly, located
+from raftproof.conformance.lockstep.protocol import Adapter
+from raftproof.conformance.lockstep.run import LockstepRun
+from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
+from raftproof.conformance.trace.conditions import CONDITIONS
+from raftproof.engine.simulation.walks import seed_of_walk
+
+CONTINUATION = 50
+"""Number of random requests after the shortest schedule that leads to a difference."""
+
+
+class HarmSearch:
+    """The search for the differences of an outcome, including the allowed ones. It adds new ones to the outcome.
+
+    Attributes:
+        requests: The number of requests after the differences.
+        why: The reason if the search is incomplete.
+    """
+
+    def __init__(self, adapter: Adapter, plan: LockstepPlan, outcome: LockstepOutcome) -> None:
+        self._adapter = adapter
+        self._plan = plan
+        self._differences = outcome.differences
+        self.requests = 0
+        self.why = ""
+        self._shortest: dict[str, LockstepRun] = {}
+        for name, run in outcome.schedules.items():
+            shortest = self._shrink(name, run)
+            if shortest is None:
+                self.why = "the search for a violation cannot repeat a difference: the adapter is not deterministic"
+            else:
+                self._shortest[name] = shortest
+
+    def _shrink(self, name: str, run: DifferingRun) -> LockstepRun | None:
+        """Return the shortest run that ends with a difference from a condition."""
+        # The shrinker looks for rejections, so this plan rejects this one difference and allows all others.
+        plan = replace(self._plan, strict=True, allow=tuple(CONDITIONS.keys() - {name}))
+        begin = partial(plan.begin, self._adapter, run.seed)
+        return ScheduleShrinker(begin, self._differences[name].first.rule, plan.shrink_requests).shrink(run.events)
+
+    def first_difference(self) -> LockstepRun | None:
+        """Return the shortest run up to the first difference that is not allowed; an unsafe one if there is one."""
+        names = [name for name in self._shortest if not self._differences[name].is_allowed]
+        unsafe = [name for name in names if self._differences[name].is_unsafe]
+        return next((self._shortest[name] for name in unsafe or names), None)
+
+    def broken_run(self, is_over: Callable[[], bool]) -> LockstepRun | None:
+        """Continue the shortest runs at random; return the first one that is rejected."""
+        for number, start in zip(range(self._plan.steps // CONTINUATION), cycle(self._shortest.values())):
+            with suppress(InconclusiveError):  # neither confirms nor refutes a violation
+                run = replay(partial(self._plan.begin, self._adapter, start.seed), start.events)
+                self._continue(run, seed_of_walk(self._plan.seed, number), is_over)
+                if run.rejection is not None:
+                    return run
+            if is_over():
+                self.why = "time limit reached in the search for a violation"
+                break
+        return None
+
+    def _continue(self, run: LockstepRun, seed: int, is_over: Callable[[], bool]) -> None:
+        before = run.requests
+        try:
+            execute_randomly(run, seed, before + CONTINUATION, is_over)
+        finally:
+            self.requests += run.requests - before
+            for name, found in run.validator.differences.items():
+                self._differences.setdefault(name, located(found, "a run of the search"))
