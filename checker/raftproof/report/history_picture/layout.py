@@ -231,7 +231,7 @@ def lane_height_of(scene: Scene, lane_count: int) -> float:
 def summary_of(call: ClientCall, max_key_columns: int = MAX_LABEL_KEY_COLUMNS) -> str:
     """Return the request and its result. A long key is cut first: it is usually the same in all operations."""
     key = text_of(call.operation.key)
-    return call.summary.replace(key, shortened(key, max_key_columns), 1)
+    return shortened(call.summary.replace(key, shortened(key, max_key_columns), 1), 2 * LIST_COLUMNS)
 
 
 def label_of(call: ClientCall, scene: Scene) -> str:
@@ -255,7 +255,7 @@ def columns(text: str) -> int:
 
 def shortened(text: str, max_columns: int) -> str:
     """Return a text without its middle if it is too wide. The request is at its start, the result at its end."""
-    if columns(text) <= max_columns:
+    if len(text) <= max_columns and columns(text) <= max_columns:  # a value may have megabytes: do not measure it
         return text
     for kept in range(min(len(text), max_columns) - 1, 1, -1):
         tail = kept // 2
