@@ -1,14 +1,17 @@
-"""The messages in flight to one process, as lists of numbers; equal lists share a number.
+"""Inboxes, and the choices that they give a process.
 
-- set (DUPLICATING): in increasing order, without repetitions.
-- multiset (UNORDERED): in increasing order, with repetitions.
-- queues (FIFO): by sender, then in the order of sending.
+An *inbox* is the list of messages in flight to one process. Each distinct list is stored once, and has a number. The
+order within a list is canonical, so that equal contents give equal lists. After the sends 5, 2, 5 by one sender:
 
-So every kind of network adds a message by one insertion, and removes it by one deletion. A map caches the results of
-all operations, so that exploration only looks them up.
+    SET       (Network.DUPLICATING)  [2, 5]      in increasing order, without repetitions
+    MULTISET  (Network.UNORDERED)    [2, 5, 5]   in increasing order
+    QUEUES    (Network.FIFO)         [5, 2, 5]   by sender, then in the order of sending
 
-The *options* of a process are all its inputs, and the delivery of every message in its inbox. They depend only on the
-process's state and its inbox. So they are listed once for each such pair, and exploration only reads the lists.
+An *operation* adds a message to an inbox, removes one, or permutes the names of the processes in it. Its result is
+cached in a map. So the search never reads a list: it only looks up the number of the next inbox.
+
+The *choices* of a process are its inputs, and the delivery or loss of each message that is due. They depend only on its
+node and its inbox. So they too are listed once, for each such pair.
 """
 
 from typing import NamedTuple
@@ -16,119 +19,187 @@ from typing import NamedTuple
 import numpy as np
 
 from raftproof.engine.jit.kernel import inline, kernel
-from raftproof.engine.tables.kernels import CHANGE, DISABLED, OPEN, REACT, UNKNOWN, record_miss, wait
-from raftproof.engine.tables.row_kernels import EMPTY, get, hash_of, home_of, put
+from raftproof.engine.tables.kernels import DISABLED, UNKNOWN
+from raftproof.engine.tables.miss_kernels import MISS_DELIVERY, MISS_INBOX, MISS_INPUTS, defer, record_miss
+from raftproof.engine.tables.row_kernels import EMPTY, LOW_32, MAX_LOAD_PERCENT, hash_row, home_slot, map_get, map_put
 
-SET, MULTISET, QUEUES = 0, 1, 2
-ADD, REMOVE, RENAME = 0, 1, 2
+# Kinds of inboxes.
+SET = 0
+MULTISET = 1
+QUEUES = 2
 
-LOST = -1
-"""Takes the place of a step when a message is lost."""
+# Operators. The operand of ADD and REMOVE is a message; that of PERMUTE is a permutation.
+ADD = 0
+REMOVE = 1
+PERMUTE = 2
+OPERATOR_BITS = 2
+OPERATOR_MASK = (1 << OPERATOR_BITS) - 1
 
-COUNT_BITS = 20
-COUNT = (1 << COUNT_BITS) - 1
+# Positions in `InboxArrays.counts`.
+INBOX_COUNT = 0
+ITEM_COUNT = 1
+OPERATION_COUNT = 2
 
 
-class Inboxes(NamedTuple):
-    """All inboxes: `items[starts[i] : starts[i] + lengths[i]]` is inbox i; inbox 0 is empty.
-
-    `counts`: inboxes, items and known operations.
-    """
+class InboxArrays(NamedTuple):
+    """All known inboxes. `inboxes.Inboxes` owns these arrays. Inbox 0 is the empty one."""
 
     kind: int
-    senders: np.ndarray  # message -> pid
-    renamed: np.ndarray  # message, renaming -> message
+    """SET, MULTISET or QUEUES."""
+    senders: np.ndarray
+    """int32[message] -> pid."""
+    permuted_messages: np.ndarray
+    """int32[message, permutation] -> message."""
     starts: np.ndarray
+    """int64[inbox] -> where its messages start in `items`."""
     lengths: np.ndarray
+    """int32[inbox] -> the number of its messages."""
     items: np.ndarray
+    """int32[]: the messages of all inboxes, one list after another."""
     slots: np.ndarray
-    keys: np.ndarray  # operations (see `operation`) -> inbox
-    values: np.ndarray
+    """int32[]: a hash table of inboxes by their messages; EMPTY where free."""
+    operation_keys: np.ndarray
+    """With `operation_values`, a map: `operation_key` -> the resulting inbox (absent: MISS_INBOX)."""
+    operation_values: np.ndarray
     counts: np.ndarray
+    """int64[INBOX_COUNT, ITEM_COUNT or OPERATION_COUNT]."""
 
 
-class Options(NamedTuple):
-    """Lists of options: each is a step, and the inbox without the received message.
+LOST = -1
+"""Takes the place of a step in the choice to lose a message."""
 
-    `counts`: options and lists.
-    """
+# Columns of `ChoiceArrays.items`.
+CHOICE_STEP = 0  # a step, or LOST
+CHOICE_INBOX = 1  # the inbox without the consumed message, and before the step sends any
+CHOICE_COLUMNS = 2
 
-    keys: np.ndarray  # node << 32 | inbox -> position of the first option << COUNT_BITS | number of options
-    values: np.ndarray
+# A *span* locates a list of choices in `ChoiceArrays.items`: `(start << LENGTH_BITS) | length`.
+LENGTH_BITS = 20
+LENGTH_MASK = (1 << LENGTH_BITS) - 1
+
+# Positions in `ChoiceArrays.counts`.
+CHOICE_COUNT = 0
+SPAN_COUNT = 1
+
+
+class ChoiceArrays(NamedTuple):
+    """The choices of all known pairs of a node and an inbox. `inboxes.Choices` owns these arrays."""
+
+    span_keys: np.ndarray
+    """With `span_values`, a map: (node << 32) | inbox -> span (absent: MISS_CHOICES)."""
+    span_values: np.ndarray
     items: np.ndarray
+    """int32[choice, CHOICE_STEP or CHOICE_INBOX]: all lists, one after another."""
     counts: np.ndarray
+    """int64[CHOICE_COUNT or SPAN_COUNT]."""
+
+
+# Inboxes. In these functions, `messages[:length]` is a list that has no number yet.
 
 
 @inline
-def operation(inbox, operand, kind):
-    """Return the key of an operation on an inbox: ADD or REMOVE a message, or RENAME."""
-    return (np.int64(inbox) << 32) | (np.int64(operand) << 2) | kind
-
-
-@inline
-def deliverable(inboxes, inbox, position):
-    """Return whether the message at a position is deliverable and differs from the one before."""
-    if inboxes.kind == SET or position == 0:
-        return True
-    start = inboxes.starts[inbox]
-    last, this = inboxes.items[start + position - 1], inboxes.items[start + position]
-    if inboxes.kind == MULTISET:
-        return last != this
-    return inboxes.senders[last] != inboxes.senders[this]
+def operation_key(inbox, operator, operand):
+    return (np.int64(inbox) << 32) | (np.int64(operand) << OPERATOR_BITS) | operator
 
 
 @kernel
-def insert(inboxes, items, length, message):
-    """Add a message to a list, unless a set already has it; return the new length."""
-    place = 0
+def compute_operations(inboxes, keys, first, scratch):
+    """Compute and store the operations `keys[first:]`; return the position of the first key without room, or the end.
+
+    `scratch` must be longer than every inbox.
+    """
+    counts = inboxes.counts
+    for position in range(first, keys.size):
+        has_room = (
+            counts[INBOX_COUNT] < inboxes.starts.size
+            and counts[ITEM_COUNT] + scratch.size <= inboxes.items.size
+            and counts[INBOX_COUNT] * 100 <= inboxes.slots.size * MAX_LOAD_PERCENT
+            and counts[OPERATION_COUNT] * 100 <= inboxes.operation_keys.size * MAX_LOAD_PERCENT
+        )
+        if not has_room:
+            return position
+        key = keys[position]
+        if map_get(inboxes.operation_keys, inboxes.operation_values, key) == EMPTY:
+            length = apply_operation(inboxes, key, scratch)
+            map_put(inboxes.operation_keys, inboxes.operation_values, key, intern_inbox(inboxes, scratch, length))
+            counts[OPERATION_COUNT] += 1
+    return keys.size
+
+
+@kernel
+def apply_operation(inboxes, key, messages):
+    """Write the result of an operation to `messages`; return its length."""
+    inbox = key >> 32
+    operand = (key & LOW_32) >> OPERATOR_BITS
+    operator = key & OPERATOR_MASK
+    start = inboxes.starts[inbox]
+    length = 0
+    if operator == PERMUTE:
+        # Queues stay in order: the messages of one sender get the same new sender, and are inserted one after another.
+        for position in range(inboxes.lengths[inbox]):
+            message = inboxes.permuted_messages[inboxes.items[start + position], operand]
+            length = insert_message(inboxes, messages, length, message)
+        return length
+    is_removed = False
+    for position in range(inboxes.lengths[inbox]):
+        message = inboxes.items[start + position]
+        if operator == REMOVE and not is_removed and message == operand:
+            is_removed = True
+        else:
+            messages[length] = message
+            length += 1
+    return insert_message(inboxes, messages, length, operand) if operator == ADD else length
+
+
+@kernel
+def insert_message(inboxes, messages, length, message):
+    """Insert a message at its canonical position, unless a set already has it; return the new length."""
+    target = 0
     if inboxes.kind == QUEUES:
-        while place < length and inboxes.senders[items[place]] <= inboxes.senders[message]:
-            place += 1
+        while target < length and inboxes.senders[messages[target]] <= inboxes.senders[message]:
+            target += 1
     else:
-        while place < length and items[place] < message:
-            place += 1
-        if inboxes.kind == SET and place < length and items[place] == message:
+        while target < length and messages[target] < message:
+            target += 1
+        if inboxes.kind == SET and target < length and messages[target] == message:
             return length
-    for position in range(length, place, -1):
-        items[position] = items[position - 1]
-    items[place] = message
+    for position in range(length, target, -1):
+        messages[position] = messages[position - 1]
+    messages[target] = message
     return length + 1
 
 
 @kernel
-def result_of(inboxes, key, items):
-    """Write the result of an operation on an inbox to `items`; return its length."""
-    inbox, operand, kind = key >> 32, (key & 0xFFFFFFFF) >> 2, key & 3
-    start, length = inboxes.starts[inbox], 0
-    if kind == RENAME:
-        # Queues stay in order: messages of one sender are renamed together and inserted one after another.
-        for position in range(inboxes.lengths[inbox]):
-            message = inboxes.renamed[inboxes.items[start + position], operand]
-            length = insert(inboxes, items, length, message)
-        return length
-    removed = False
-    for position in range(inboxes.lengths[inbox]):
-        message = inboxes.items[start + position]
-        if kind == REMOVE and not removed and message == operand:
-            removed = True
-        else:
-            items[length] = message
-            length += 1
-    return insert(inboxes, items, length, operand) if kind == ADD else length
+def intern_inbox(inboxes, messages, length):
+    """Return the number of a list, adding it if it is new. There must be room for it."""
+    found = find_inbox(inboxes, messages, length)
+    if found >= 0:
+        return found
+    inbox = inboxes.counts[INBOX_COUNT]
+    start = inboxes.counts[ITEM_COUNT]
+    inboxes.slots[~found] = inbox
+    inboxes.starts[inbox] = start
+    inboxes.lengths[inbox] = length
+    for position in range(length):
+        inboxes.items[start + position] = messages[position]
+    inboxes.counts[INBOX_COUNT] += 1
+    inboxes.counts[ITEM_COUNT] += length
+    return inbox
 
 
 @kernel
-def find_inbox(inboxes, items, length):
-    """Return the number of a list, or ~slot for the free slot where it belongs."""
+def find_inbox(inboxes, messages, length):
+    """Return the number of a list; if it is absent, the negative `~slot` for the slot where it belongs."""
     slots = inboxes.slots
-    slot = home_of(hash_of(items, 0, length), slots.size)
+    slot = home_slot(hash_row(messages, length), slots.size)
     while slots[slot] != EMPTY:
         inbox = slots[slot]
         if inboxes.lengths[inbox] == length:
-            start, position = inboxes.starts[inbox], 0
-            while position < length and inboxes.items[start + position] == items[position]:
-                position += 1
-            if position == length:
+            start = inboxes.starts[inbox]
+            equal = 0
+            while equal < length and inboxes.items[start + equal] == messages[equal]:
+                equal += 1
+            if equal == length:
                 return np.int64(inbox)
         slot += 1
         if slot == slots.size:
@@ -137,97 +208,95 @@ def find_inbox(inboxes, items, length):
 
 
 @kernel
-def number_of(inboxes, items, length):
-    inbox = find_inbox(inboxes, items, length)
-    if inbox >= 0:
-        return inbox
-    counts = inboxes.counts
-    new, start = counts[0], counts[1]
-    inboxes.slots[~inbox] = new
-    inboxes.starts[new], inboxes.lengths[new] = start, length
-    for position in range(length):
-        inboxes.items[start + position] = items[position]
-    counts[0] += 1
-    counts[1] += length
-    return new
+def rehash_inboxes(inboxes):
+    """Enter all inboxes into new slots, which are all EMPTY."""
+    for inbox in range(inboxes.counts[INBOX_COUNT]):
+        start = inboxes.starts[inbox]
+        length = inboxes.lengths[inbox]
+        free_slot = ~find_inbox(inboxes, inboxes.items[start : start + length], length)
+        inboxes.slots[free_slot] = inbox
+
+
+# Choices
 
 
 @kernel
-def perform(inboxes, keys, first, items):
-    """Perform operations, from `first` on, while there is room; return how many are done."""
-    longest = items.size
-    counts = inboxes.counts
-    for done in range(first, keys.size):
-        is_full = counts[0] >= inboxes.starts.size or counts[1] + longest > inboxes.items.size
-        is_crowded = counts[0] * 10 > inboxes.slots.size * 7 or counts[2] * 10 > inboxes.keys.size * 7
-        if is_full or is_crowded:
-            return done
-        key = keys[done]
-        if get(inboxes.keys, inboxes.values, key) == EMPTY:
-            length = result_of(inboxes, key, items)
-            put(inboxes.keys, inboxes.values, key, number_of(inboxes, items, length))
-            counts[2] += 1
-    return keys.size
+def compute_choices(keys, first, local, inboxes, lossy, choices, misses):
+    """List and store the choices of `keys[first:]`; return the position of the first key without room, or the end.
 
-
-@kernel
-def fill_inbox_slots(inboxes):
-    for inbox in range(inboxes.counts[0]):
-        start, length = inboxes.starts[inbox], inboxes.lengths[inbox]
-        inboxes.slots[~find_inbox(inboxes, inboxes.items[start : start + length], length)] = inbox
-
-
-@kernel
-def enter_options(keys, first, local, inboxes, lossy, options, questions):
-    """List options, from the first key on, while there is room; return how many lists are done.
-
-    Keys with missing answers wait in `questions`.
+    A key is deferred if one of its steps or inboxes is missing.
     """
-    counts = options.counts
-    for done in range(first, keys.size):
-        key = keys[done]
-        most = local.input_counts[key >> 32] + 2 * inboxes.lengths[key & 0xFFFFFFFF]
-        if counts[0] + most > options.items.shape[0] or counts[1] * 10 > options.keys.size * 6:
-            return done
-        count = list_options(key >> 32, key & 0xFFFFFFFF, local, inboxes, lossy, options, questions)
-        if count < 0:
-            wait(questions, key)
+    counts = choices.counts
+    for position in range(first, keys.size):
+        key = keys[position]
+        node = key >> 32
+        inbox = key & LOW_32
+        max_length = local.input_counts[node] + 2 * inboxes.lengths[inbox]  # a message is delivered, or lost
+        has_room = (
+            counts[CHOICE_COUNT] + max_length <= choices.items.shape[0]
+            and counts[SPAN_COUNT] * 100 <= choices.span_keys.size * MAX_LOAD_PERCENT
+        )
+        if not has_room:
+            return position
+        length = list_choices(node, inbox, local, inboxes, lossy, choices, misses)
+        if length == UNKNOWN:
+            defer(misses, key)
         else:
-            put(options.keys, options.values, key, counts[0] << COUNT_BITS | count)
-            counts[0] += count
-            counts[1] += 1
+            map_put(choices.span_keys, choices.span_values, key, (counts[CHOICE_COUNT] << LENGTH_BITS) | length)
+            counts[CHOICE_COUNT] += length
+            counts[SPAN_COUNT] += 1
     return keys.size
 
 
 @kernel
-def list_options(node, inbox, local, inboxes, lossy, options, questions):
-    """Append the options of a process; return their number, UNKNOWN if an answer is missing."""
-    end = options.counts[0]
-    known, inputs = True, local.input_starts[node]
-    if inputs == UNKNOWN:
-        known = record_miss(questions, OPEN, node)
+def list_choices(node, inbox, local, inboxes, lossy, choices, misses):
+    """Write the choices of a process behind those in `choices.items`; return their number, UNKNOWN after a miss."""
+    end = choices.counts[CHOICE_COUNT]
+    known = True
+    first_input = local.input_starts[node]
+    if first_input == UNKNOWN:
+        known = record_miss(misses, MISS_INPUTS, node)
     else:
-        for position in range(inputs, inputs + local.input_counts[node]):
-            options.items[end, 0], options.items[end, 1] = local.input_steps[position], inbox
-            end += 1
+        for position in range(first_input, first_input + local.input_counts[node]):
+            end = append_choice(choices, end, local.input_steps[position], inbox)
     for position in range(inboxes.lengths[inbox]):
         message = inboxes.items[inboxes.starts[inbox] + position]
-        step = local.reactions[node, local.places[message]]
-        if not deliverable(inboxes, inbox, position) or (step == DISABLED and not lossy):
+        step = local.deliveries[node, local.places[message]]
+        if not is_due(inboxes, inbox, position) or (step == DISABLED and not lossy):
             continue
         if step == UNKNOWN:
-            known = record_miss(questions, REACT, (np.int64(node) << 32) | message)
+            known = record_miss(misses, MISS_DELIVERY, (np.int64(node) << 32) | message)
             continue
-        rest = inbox
+        rest = inbox  # a set keeps the message, which can arrive again
         if inboxes.kind != SET:
-            rest = np.int64(get(inboxes.keys, inboxes.values, operation(inbox, message, REMOVE)))
-            if rest < 0:
-                known = record_miss(questions, CHANGE, operation(inbox, message, REMOVE))
+            key = operation_key(inbox, REMOVE, message)
+            rest = np.int64(map_get(inboxes.operation_keys, inboxes.operation_values, key))
+            if rest == EMPTY:
+                known = record_miss(misses, MISS_INBOX, key)
                 continue
         if lossy:
-            options.items[end, 0], options.items[end, 1] = LOST, rest
-            end += 1
+            end = append_choice(choices, end, LOST, rest)
         if step != DISABLED:
-            options.items[end, 0], options.items[end, 1] = step, rest
-            end += 1
-    return end - options.counts[0] if known else np.int64(UNKNOWN)
+            end = append_choice(choices, end, step, rest)
+    return end - choices.counts[CHOICE_COUNT] if known else np.int64(UNKNOWN)
+
+
+@inline
+def append_choice(choices, end, step, inbox):
+    """Write a choice at `end`; return the new end."""
+    choices.items[end, CHOICE_STEP] = step
+    choices.items[end, CHOICE_INBOX] = inbox
+    return end + 1
+
+
+@inline
+def is_due(inboxes, inbox, position):
+    """Return whether the message at a position can arrive next. Of equal messages, only the first counts."""
+    if inboxes.kind == SET or position == 0:
+        return True
+    start = inboxes.starts[inbox]
+    previous = inboxes.items[start + position - 1]
+    message = inboxes.items[start + position]
+    if inboxes.kind == MULTISET:
+        return previous != message
+    return inboxes.senders[previous] != inboxes.senders[message]  # the head of its sender's queue

@@ -1,414 +1,540 @@
-"""Kernels of the exact search: `expand` computes successors and only reads the tables; `absorb` stores new states."""
+"""The inner loops of the exact search: `expand_states` computes successors, `absorb_states` stores the new ones.
+
+A *network* is a row with the inbox of each process (see `inbox_kernels`). A *state* is a combination and a network,
+packed into one int64. Each part is stored once, however many states have it:
+
+    state (7 << 32) | 2  ->  combination 7: nodes [4, 9, 5], ghost 0     in the tables that all shards share
+                             network 2:     inboxes [0, 3, 0]            in the state's own shard
+
+The visited states are divided into *shards*, by the hash of their network. The search alternates between two phases,
+and neither needs a lock. To expand, each thread reads the tables, and writes to its own buffer of successors. To
+absorb, each thread reads all buffers, and writes to its own shard.
+
+With symmetry, a state is stored as its least permutation: the least combination, and with it the least network.
+
+The tables are much larger than the processor's cache, and each state needs other parts of them. So both phases work on
+blocks of states. One loop prefetches (`read_ahead`) the entries of a whole block, and the next loop reads them. The
+processor then waits for memory once per block instead of once per state. Prefetching never changes a result.
+
+Functions that "return False after a miss" follow the protocol of `tables.miss_kernels`.
+"""
 
 from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.bfs.inbox_kernels import ADD, COUNT, COUNT_BITS, LOST, RENAME, Inboxes, Options, operation
+from raftproof.engine.bfs.inbox_kernels import (
+    ADD,
+    CHOICE_COLUMNS,
+    CHOICE_INBOX,
+    CHOICE_STEP,
+    LENGTH_BITS,
+    LENGTH_MASK,
+    LOST,
+    PERMUTE,
+    ChoiceArrays,
+    InboxArrays,
+    operation_key,
+)
 from raftproof.engine.jit.kernel import inline, kernel, read_ahead
-from raftproof.engine.tables.kernels import *
-from raftproof.engine.tables.row_kernels import EMPTY, find_row, get, hash_of, home_of, put_row, scattered
+from raftproof.engine.tables.kernels import (
+    FIRST_SEND,
+    FORBIDDEN_MOVE,
+    OVERFLOWED,
+    PERMUTATION_BITS,
+    PERMUTATION_MASK,
+    SEND_COUNT,
+    SUCCESSOR_COUNT,
+    UNKNOWN,
+    CombinationArrays,
+    LocalArrays,
+    permute_combination,
+)
+from raftproof.engine.tables.miss_kernels import MISS_CHOICES, MISS_INBOX, MISS_MOVE, CacheMisses, defer, record_miss
+from raftproof.engine.tables.row_kernels import (
+    EMPTY,
+    LOW_32,
+    compare_rows,
+    copy_row,
+    find_row,
+    hash_key,
+    hash_row,
+    home_slot,
+    intern_row,
+    map_get,
+)
 
 BLOCK = 32
-"""Number of states to expand, or rows to absorb, at a time."""
+"""States whose table entries are prefetched together."""
+
+SHARD_LOAD_PERCENT = 70
+"""The hash tables of a shard grow when more of their slots are taken."""
+
+# Positions in `ShardArrays.counts`.
+STATE_COUNT = 0
+NETWORK_COUNT = 1
+UNREDUCED_COUNT = 2  # the states that these stand for: each counts with all its distinct permutations
+
+# Columns of `ShardArrays.block`.
+BLOCK_STATE = 0
+BLOCK_HOME = 1
 
 
-class Shard(NamedTuple):
-    """The states of one shard, as keys: combination << 32 | network.
-
-    `counts`: states, networks, and states including renamings.
-    """
+class ShardArrays(NamedTuple):
+    """The visited states of one shard. `shards.Shard` owns these arrays."""
 
     states: np.ndarray
-    state_slots: np.ndarray  # a hash table of the keys themselves
-    networks: np.ndarray  # network -> inboxes by pid
+    """int64[number] -> state, level by level. The last level is also the queue of the search."""
+    state_slots: np.ndarray
+    """int64[]: a hash set of the same states; EMPTY where free. It has states, not numbers, so a probe is one read."""
+    networks: np.ndarray
+    """int32[network, pid] -> inbox. The number of a network is valid only in this shard."""
     network_slots: np.ndarray
+    """With `networks`, a row set."""
     counts: np.ndarray
-    block: np.ndarray  # scratch: the keys of a block of states, and their home slots
+    """int64[STATE_COUNT, NETWORK_COUNT or UNREDUCED_COUNT]."""
+    block: np.ndarray
+    """int64[BLOCK, BLOCK_STATE or BLOCK_HOME]: scratch for the states that are being absorbed, and their home slots."""
 
 
-class Work(NamedTuple):
-    """Scratch space of one thread: inboxes before and after a step, renamings, a combination."""
+class ExactTables(NamedTuple):
+    """The tables that all shards share. `expand_states` only reads them."""
+
+    local: LocalArrays
+    inboxes: InboxArrays
+    choices: ChoiceArrays
+    combinations: CombinationArrays
+
+
+class ExactScratch(NamedTuple):
+    """The temporary arrays of one thread in `expand_states`. The first five are networks: int32[pid] -> inbox."""
 
     before: np.ndarray
+    """The network of the state that is being expanded."""
     after: np.ndarray
-    first: np.ndarray
-    renamed: np.ndarray
-    best: np.ndarray
+    """The network after the current choice."""
+    aligned: np.ndarray
+    """`after`, under the permutation that made the combination least."""
+    candidate: np.ndarray
+    """`aligned`, under a permutation that leaves the combination unchanged."""
+    least: np.ndarray
+    """The least candidate so far."""
     combination: np.ndarray
+    """A row like those of `CombinationArrays.rows`."""
+    spans: np.ndarray
+    """int64[position in the block, pid] -> the span of the process's choices, EMPTY after a miss."""
 
 
-class Output(NamedTuple):
-    """Successors: rows of (inboxes by pid, combination, network, size of the stabiliser).
+# A row of `ExactSuccessors.rows` starts with the inbox of each process. These columns follow, at `processes + column`.
+ROW_COMBINATION = 0
+ROW_NETWORK = 1  # the number of the network if the step left it unchanged, which saves a lookup; otherwise UNKNOWN
+ROW_STABILISER = 2  # how many permutations leave the state unchanged
+ROW_EXTRA_COLUMNS = 3
 
-    The stabiliser is the set of renamings that leave the state unchanged. The network is UNKNOWN unless it equals that
-    of the source state. A row belongs to the shard given by the hash of its network; `order[starts[s] : starts[s + 1]]`
-    are the rows of shard s.
 
-    States with open questions wait. `counts`: rows, transitions, and whether the output was too small.
-    """
+class ExactSuccessors(NamedTuple):
+    """The buffer to which one thread writes the successors of a chunk of states, one for each transition."""
 
     rows: np.ndarray
-    hashes: np.ndarray  # hash of each row's network; for a known network, its shard
-    sources: np.ndarray  # position of each row's source among the expanded states
-    order: np.ndarray
-    starts: np.ndarray
-    questions: CacheMisses
+    """int32[successor, column]; see the columns above."""
+    hashes: np.ndarray
+    """uint64[successor] -> the hash of its network; the lowest bits are its shard. With ROW_NETWORK, only these."""
+    sources: np.ndarray
+    """int32[successor] -> the position of its predecessor in the chunk."""
+    by_shard: np.ndarray
+    """int32[]: all successors, sorted by shard."""
+    shard_starts: np.ndarray
+    """int64[shard] -> where its successors start in `by_shard`. One more item marks the end."""
     counts: np.ndarray
-    work: Work
-    options: np.ndarray  # scratch space: the options of each process, in each state of a block
-
-
-class Model(NamedTuple):
-    """All tables that the shards share."""
-
-    local: Local
-    inboxes: Inboxes
-    options: Options
-    combinations: Combinations
+    """int64[SUCCESSOR_COUNT or OVERFLOWED]."""
+    misses: CacheMisses
+    """The deferred items are the numbers of states. None of their successors is in the buffer."""
+    scratch: ExactScratch
 
 
 class Source(NamedTuple):
-    """The state being expanded."""
+    """The state that is being expanded."""
 
     position: int
+    """Its position in the chunk."""
     shard: int
     combination: int
     network: int
 
 
+# Expanding
+
+
 @kernel
-def expand(states, networks, own, todo, model, output):
-    """Write all successors of the states numbered in `todo` (of shard `own`) to `output`."""
-    work = output.work
+def expand_states(states, networks, shard, chunk, tables, output):
+    """Write the successors of a chunk to `output`. `chunk` has positions in `states`, which is the shard's."""
+    scratch = output.scratch
+    processes = networks.shape[1]
     output.counts[:] = 0
-    output.questions.counts[:] = 0
-    for block in range(0, todo.size, BLOCK):
-        stop = min(block + BLOCK, todo.size)
-        find_options(states, networks, todo, block, stop, model, output)
-        for position in range(block, stop):
-            state = states[todo[position]]
-            source = Source(position, own, state >> 32, state & 0xFFFFFFFF)
-            copy(networks[source.network], work.before)
-            rows, transitions = output.counts[0], output.counts[1]
+    output.misses.counts[:] = 0
+    for start in range(0, chunk.size, BLOCK):
+        stop = min(start + BLOCK, chunk.size)
+        find_spans(states, networks, chunk, start, stop, tables, output)
+        for position in range(start, stop):
+            state = states[chunk[position]]
+            source = Source(position, shard, state >> 32, state & LOW_32)
+            copy_row(networks[source.network], scratch.before)
+            count_before = output.counts[SUCCESSOR_COUNT]
+            # Go on after a miss, so that one pass finds as many missing entries as possible.
             known = True
-            for pid in range(networks.shape[1]):
-                options = output.options[position - block, pid]
-                known &= take_options(options, pid, networks.shape[1], model, output, work, source)
+            for pid in range(processes):
+                known &= take_choices(scratch.spans[position - start, pid], pid, processes, tables, output, source)
             if not known:
-                output.counts[0], output.counts[1] = rows, transitions
-                wait(output.questions, todo[position])
-            if output.counts[2]:
+                # The state will be expanded again, and no transition may count twice.
+                output.counts[SUCCESSOR_COUNT] = count_before
+                defer(output.misses, chunk[position])
+            if output.counts[OVERFLOWED]:
                 return
     sort_by_shard(output)
 
 
 @inline
-def find_options(states, networks, todo, block, stop, model, output):
-    """Find the options of all processes in a block of states, and prefetch the data about them.
+def find_spans(states, networks, chunk, start, stop, tables, output):
+    """Write the spans of all processes in the block `chunk[start:stop]` to the scratch.
 
-    Each loop prefetches the data that the next loop reads, for all states of the block.
+    Each loop prefetches the entries that the next loop reads. The last one does so for `take_step`.
     """
-    options, processes = model.options, networks.shape[1]
-    for position in range(block, stop):
-        read_ahead(networks, (states[todo[position]] & 0xFFFFFFFF) * processes)
-    for position in range(block, stop):
+    choices = tables.choices
+    spans = output.scratch.spans
+    processes = networks.shape[1]
+    for position in range(start, stop):
+        read_ahead(networks, (states[chunk[position]] & LOW_32) * processes)
+    for position in range(start, stop):
         for pid in range(processes):
-            home = home_of(scattered(options_key(states[todo[position]], pid, networks, model)), options.keys.size)
-            read_ahead(options.keys, home)
-            read_ahead(options.values, home)
-    for position in range(block, stop):
+            key = span_key(states[chunk[position]], pid, networks, tables)
+            prefetch_entry(choices.span_keys, choices.span_values, key)
+    for position in range(start, stop):
         for pid in range(processes):
-            found = get(options.keys, options.values, options_key(states[todo[position]], pid, networks, model))
-            if found == EMPTY:
-                record_miss(output.questions, OPTIONS, options_key(states[todo[position]], pid, networks, model))
-            output.options[position - block, pid] = found
-            read_ahead(options.items, (found >> COUNT_BITS) * 2)
-    for position in range(block, stop):
+            key = span_key(states[chunk[position]], pid, networks, tables)
+            span = map_get(choices.span_keys, choices.span_values, key)
+            if span == EMPTY:
+                record_miss(output.misses, MISS_CHOICES, key)
+            spans[position - start, pid] = span
+            read_ahead(choices.items, (span >> LENGTH_BITS) * CHOICE_COLUMNS)
+    for position in range(start, stop):
         for pid in range(processes):
-            fetch_moves(output.options[position - block, pid], states[todo[position]], networks, model)
+            if spans[position - start, pid] != EMPTY:
+                prefetch_steps(spans[position - start, pid], states[chunk[position]], networks, tables)
 
 
 @inline
-def options_key(state, pid, networks, model):
-    node = np.int64(model.combinations.rows[state >> 32, pid])
-    return (node << 32) | networks[state & 0xFFFFFFFF, pid]
+def span_key(state, pid, networks, tables):
+    node = np.int64(tables.combinations.rows[state >> 32, pid])
+    inbox = networks[state & LOW_32, pid]
+    return (node << 32) | inbox
 
 
 @inline
-def fetch_moves(found, state, networks, model):
-    """Prefetch the table entries for the options of a process."""
-    local, moves, inboxes = model.local, model.combinations, model.inboxes
-    first = found >> COUNT_BITS
-    for position in range(first, first + (found & COUNT) if found != EMPTY else first):
-        step = model.options.items[position, 0]
+def prefetch_entry(keys, values, key):
+    home = home_slot(hash_key(key), keys.size)
+    read_ahead(keys, home)
+    read_ahead(values, home)
+
+
+@inline
+def prefetch_steps(span, state, networks, tables):
+    """Prefetch the move of each step in a span, and the inboxes after its sends."""
+    local = tables.local
+    combination = state >> 32
+    network = state & LOW_32
+    first = span >> LENGTH_BITS
+    for choice in range(first, first + (span & LENGTH_MASK)):
+        step = tables.choices.items[choice, CHOICE_STEP]
         if step != LOST:
-            home = home_of(scattered(((state >> 32) << 32) | step), moves.keys.size)
-            read_ahead(moves.keys, home)
-            read_ahead(moves.values, home)
-            start = local.steps[step, FIRST_SEND]
-            for send in range(start, start + local.steps[step, SENDS]):
+            prefetch_entry(tables.combinations.move_keys, tables.combinations.move_values, (combination << 32) | step)
+            first_send = local.steps[step, FIRST_SEND]
+            for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
                 message = local.sends[send]
-                key = operation(networks[state & 0xFFFFFFFF, local.receivers[message]], message, ADD)
-                home = home_of(scattered(key), inboxes.keys.size)
-                read_ahead(inboxes.keys, home)
-                read_ahead(inboxes.values, home)
-
-
-@kernel
-def write_initial(combination, inboxes, orbit, output):
-    """Write the initial state to the output. It must be symmetric."""
-    row = output.rows[0]
-    processes = row.size - 3
-    copy(inboxes, row)
-    row[processes], row[processes + 1], row[processes + 2] = combination, UNKNOWN, orbit
-    output.hashes[0] = hash_of(row, 0, processes)
-    output.counts[0] = 1
-    sort_by_shard(output)
+                key = operation_key(networks[network, local.receivers[message]], ADD, message)
+                prefetch_entry(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
 
 
 @inline
-def take_options(found, pid, processes, model, output, work, source):
-    """Take all options of a process; return False if an answer is missing."""
-    if found == EMPTY:
+def take_choices(span, pid, processes, tables, output, source):
+    """Write the successor of each choice of one process; return False after a miss."""
+    if span == EMPTY:
         return False
-    options = model.options
-    known, first = True, found >> COUNT_BITS
-    for position in range(first, first + (found & COUNT)):
-        copy(work.before, work.after)
-        work.after[pid] = options.items[position, 1]
-        step = options.items[position, 0]
+    scratch = output.scratch
+    known = True
+    first = span >> LENGTH_BITS
+    for choice in range(first, first + (span & LENGTH_MASK)):
+        copy_row(scratch.before, scratch.after)
+        scratch.after[pid] = tables.choices.items[choice, CHOICE_INBOX]
+        step = tables.choices.items[choice, CHOICE_STEP]
         if step == LOST:
-            known &= emit(source.combination, 0, processes, model, output, work, source)
+            known &= write_successor(source.combination, 0, processes, tables, output, source)
         else:
-            known &= take(step, processes, model, output, work, source)
+            known &= take_step(step, processes, tables, output, source)
     return known
 
 
 @inline
-def take(step, processes, model, output, work, source):
-    """Take a step; return False if an answer is missing.
-
-    `work.after` holds the network without the received message.
-    """
-    local, combinations = model.local, model.combinations
+def take_step(step, processes, tables, output, source):
+    """Add the messages of a step to `scratch.after`, and write the successor; return False after a miss."""
+    local = tables.local
+    after = output.scratch.after
     key = (source.combination << 32) | step
-    move = get(combinations.keys, combinations.values, key)
+    move = map_get(tables.combinations.move_keys, tables.combinations.move_values, key)
     if move == EMPTY:
-        return record_miss(output.questions, MOVE, key)
-    if move == FORBIDDEN:
+        return record_miss(output.misses, MISS_MOVE, key)
+    if move == FORBIDDEN_MOVE:
         return True
-    start = local.steps[step, FIRST_SEND]
-    for position in range(start, start + local.steps[step, SENDS]):
-        message = local.sends[position]
-        pid = local.receivers[message]
-        key = operation(work.after[pid], message, ADD)
-        inbox = get(model.inboxes.keys, model.inboxes.values, key)
+    first_send = local.steps[step, FIRST_SEND]
+    for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
+        message = local.sends[send]
+        receiver = local.receivers[message]
+        key = operation_key(after[receiver], ADD, message)
+        inbox = map_get(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
         if inbox < 0:
-            return record_miss(output.questions, CHANGE, key)
-        work.after[pid] = inbox
-    renaming = move & ((1 << RENAMING_BITS) - 1)
-    return emit(move >> RENAMING_BITS, renaming, processes, model, output, work, source)
+            return record_miss(output.misses, MISS_INBOX, key)
+        after[receiver] = inbox
+    return write_successor(move >> PERMUTATION_BITS, move & PERMUTATION_MASK, processes, tables, output, source)
 
 
 @inline
-def emit(combination, renaming, processes, model, output, work, source):
-    """Write a successor, under its least name, to the output; return False without an answer.
+def write_successor(combination, permutation, processes, tables, output, source):
+    """Write the least permutation of a successor to the output; return False after a miss.
 
-    The successor has the inboxes `work.after`. Renaming it by `renaming` turns its combination into `combination`.
+    `combination` is least already. The network is `scratch.after`, to which `permutation` is not applied yet.
     """
-    stays = renaming == 0 and compare(work.after, work.before, processes) == 0
-    if stays and combination == source.combination:
-        return True
-    number = output.counts[0]
+    scratch = output.scratch
+    is_same_network = permutation == 0 and compare_rows(scratch.after, scratch.before, processes) == 0
+    if is_same_network and combination == source.combination:
+        return True  # a step that changes nothing is not a transition
+    number = output.counts[SUCCESSOR_COUNT]
     if number == output.rows.shape[0]:
-        output.counts[2] = 1
+        output.counts[OVERFLOWED] = 1
         return True
     row = output.rows[number]
-    ties = model.combinations.ties[combination]
-    if renaming == 0 and ties == 1:
-        copy(work.after, row)
-        row[processes + 2] = 1
+    if permutation == 0 and tables.combinations.stabiliser_sizes[combination] == 1:
+        copy_row(scratch.after, row)
+        row[processes + ROW_STABILISER] = 1
     else:
-        stays = False
-        stabiliser = least_network(combination, renaming, ties, processes, model, output, work)
-        if stabiliser == 0:
+        is_same_network = False
+        stabiliser_size = find_least_network(combination, permutation, processes, tables, output)
+        if stabiliser_size == UNKNOWN:
             return False
-        copy(work.best, row)
-        row[processes + 2] = stabiliser
-    row[processes] = combination
-    if stays:
-        row[processes + 1] = source.network
+        copy_row(scratch.least, row)
+        row[processes + ROW_STABILISER] = stabiliser_size
+    row[processes + ROW_COMBINATION] = combination
+    if is_same_network:
+        row[processes + ROW_NETWORK] = source.network
         output.hashes[number] = source.shard
     else:
-        row[processes + 1] = UNKNOWN
-        output.hashes[number] = hash_of(row, 0, processes)
+        row[processes + ROW_NETWORK] = UNKNOWN
+        output.hashes[number] = hash_row(row, processes)
     output.sources[number] = source.position
-    output.counts[0] = number + 1
-    output.counts[1] += 1
+    output.counts[SUCCESSOR_COUNT] = number + 1
     return True
 
 
 @inline
-def least_network(combination, renaming, ties, processes, model, output, work):
-    """Write the least renaming of `work.after` that fits the combination to `work.best`.
+def find_least_network(combination, permutation, processes, tables, output):
+    """Write the least network that goes with a least combination to `scratch.least`.
 
-    Candidates are `renaming`, followed by any of the `ties` renamings that leave the combination unchanged. Return how
-    many candidates give the least network, or 0 if an answer is missing.
+    If several permutations give the least combination, the network decides between them. They are `permutation`,
+    followed by each one that leaves the combination unchanged. Return how many of them give the least network, which is
+    the size of the state's stabiliser; UNKNOWN after a miss.
     """
-    rows = model.combinations.rows
-    if not rename_network(renaming, processes, model, output, work.after, work.first):
-        return 0
-    copy(work.first, work.best)
-    found = 1
-    for other in range(1, model.local.permutations.shape[0] if ties > 1 else 1):
-        rename_combination(other, model.local, rows[combination], work.combination)
-        if compare(work.combination, rows[combination], processes + 1) != 0:
+    scratch = output.scratch
+    rows = tables.combinations.rows
+    if not permute_inboxes(permutation, processes, tables, output, scratch.after, scratch.aligned):
+        return UNKNOWN
+    copy_row(scratch.aligned, scratch.least)
+    ties = 1
+    if tables.combinations.stabiliser_sizes[combination] == 1:
+        return ties
+    for other in range(1, tables.local.permutations.shape[0]):
+        permute_combination(other, tables.local, rows[combination], scratch.combination)
+        if compare_rows(scratch.combination, rows[combination], processes + 1) != 0:
             continue
-        if not rename_network(other, processes, model, output, work.first, work.renamed):
-            return 0
-        order = compare(work.renamed, work.best, processes)
+        if not permute_inboxes(other, processes, tables, output, scratch.aligned, scratch.candidate):
+            return UNKNOWN
+        order = compare_rows(scratch.candidate, scratch.least, processes)
         if order < 0:
-            found = 1
-            copy(work.renamed, work.best)
+            ties = 1
+            copy_row(scratch.candidate, scratch.least)
         elif order == 0:
-            found += 1
-    return found
+            ties += 1
+    return ties
 
 
 @inline
-def rename_network(renaming, processes, model, output, row, renamed):
+def permute_inboxes(permutation, processes, tables, output, network, permuted):
+    """Write a permutation of a network to `permuted`; return False after a miss."""
     for pid in range(processes):
-        key = operation(row[pid], renaming, RENAME)
-        inbox = get(model.inboxes.keys, model.inboxes.values, key)
+        key = operation_key(network[pid], PERMUTE, permutation)
+        inbox = map_get(tables.inboxes.operation_keys, tables.inboxes.operation_values, key)
         if inbox < 0:
-            return record_miss(output.questions, CHANGE, key)
-        renamed[model.local.permutations[renaming, pid]] = inbox
+            return record_miss(output.misses, MISS_INBOX, key)
+        permuted[tables.local.permutations[permutation, pid]] = inbox
     return True
 
 
 @inline
 def sort_by_shard(output):
-    """Sort the rows by shard, keeping the order of rows within a shard. The number of shards is a power of two."""
-    rows, starts, shards = output.counts[0], output.starts, output.starts.size - 1
+    """Fill `by_shard` and `shard_starts` by a stable counting sort. The number of shards must be a power of two."""
+    count = output.counts[SUCCESSOR_COUNT]
+    starts = output.shard_starts
+    shards = starts.size - 1
+    shard_mask = np.uint64(shards - 1)
     starts[:] = 0
-    lowest_bits = np.uint64(shards - 1)
-    for number in range(rows):
-        starts[np.int64(output.hashes[number] & lowest_bits)] += 1
+    for number in range(count):
+        starts[np.int64(output.hashes[number] & shard_mask)] += 1
     for shard in range(1, shards + 1):
         starts[shard] += starts[shard - 1]
-    for number in range(rows - 1, -1, -1):
-        own = np.int64(output.hashes[number] & lowest_bits)
-        starts[own] -= 1
-        output.order[starts[own]] = number
+    # Each item of `starts` is now the end of its shard. Filling the shard backwards moves it to the start.
+    for number in range(count - 1, -1, -1):
+        owner = np.int64(output.hashes[number] & shard_mask)
+        starts[owner] -= 1
+        output.by_shard[starts[owner]] = number
+
+
+@kernel
+def write_initial(combination, network, stabiliser_size, output):
+    """Make a state the only successor in `output`, so that it can be absorbed. It must be its least permutation."""
+    row = output.rows[0]
+    processes = network.size
+    copy_row(network, row)
+    row[processes + ROW_COMBINATION] = combination
+    row[processes + ROW_NETWORK] = UNKNOWN
+    row[processes + ROW_STABILISER] = stabiliser_size
+    output.hashes[0] = hash_row(row, processes)
+    output.counts[SUCCESSOR_COUNT] = 1
+    sort_by_shard(output)
+
+
+# Absorbing
+
+
+@kernel
+def absorb_states(shard, shard_number, output, done, permutation_count):
+    """Add the new states among a shard's successors, skipping the first `done`; return how many are done now.
+
+    It returns early if the shard has no room for another block.
+    """
+    processes = shard.networks.shape[1]
+    counts = shard.counts
+    max_states = min(shard.states.size, shard.state_slots.size * SHARD_LOAD_PERCENT // 100)
+    max_networks = min(shard.networks.shape[0], shard.network_slots.size * SHARD_LOAD_PERCENT // 100)
+    first = output.shard_starts[shard_number]
+    end = output.shard_starts[shard_number + 1]
+    for start in range(first + done, end, BLOCK):
+        if counts[STATE_COUNT] + BLOCK > max_states or counts[NETWORK_COUNT] + BLOCK > max_networks:
+            return start - first
+        stop = min(start + BLOCK, end)
+        prefetch_networks(shard, output, start, stop)
+        # Number the networks, which gives the states. Prefetch the slots of these.
+        for position in range(start, stop):
+            number = output.by_shard[position]
+            row = output.rows[number]
+            network = np.int64(row[processes + ROW_NETWORK])
+            if network == UNKNOWN:
+                row_hash = output.hashes[number]
+                network = intern_row(shard.networks, shard.network_slots, counts[NETWORK_COUNT], row, row_hash)
+                counts[NETWORK_COUNT] = max(counts[NETWORK_COUNT], network + 1)
+            state = (np.int64(row[processes + ROW_COMBINATION]) << 32) | network
+            home = home_slot(hash_key(state), shard.state_slots.size)
+            shard.block[position - start, BLOCK_STATE] = state
+            shard.block[position - start, BLOCK_HOME] = home
+            read_ahead(shard.state_slots, home)
+        # Store the new states.
+        for position in range(start, stop):
+            state = shard.block[position - start, BLOCK_STATE]
+            slot = probe_state(shard.state_slots, state, shard.block[position - start, BLOCK_HOME])
+            if shard.state_slots[slot] == EMPTY:
+                shard.state_slots[slot] = state
+                shard.states[counts[STATE_COUNT]] = state
+                counts[STATE_COUNT] += 1
+                stabiliser_size = output.rows[output.by_shard[position], processes + ROW_STABILISER]
+                counts[UNREDUCED_COUNT] += permutation_count // stabiliser_size
+    return end - first
 
 
 @inline
-def find_state(slots, key, home):
-    """Return the slot of a state, or the free slot where it belongs. `home` is its home slot."""
+def prefetch_networks(shard, output, start, stop):
+    """Prefetch the successors `by_shard[start:stop]`, the home slots of their networks, and the networks there."""
+    for position in range(start, stop):
+        number = output.by_shard[position]
+        read_ahead(output.rows, number * output.rows.shape[1])
+        read_ahead(shard.network_slots, home_slot(output.hashes[number], shard.network_slots.size))
+    for position in range(start, stop):
+        slot = home_slot(output.hashes[output.by_shard[position]], shard.network_slots.size)
+        read_ahead(shard.networks, shard.network_slots[slot] * shard.networks.shape[1])
+
+
+@inline
+def probe_state(slots, state, home):
+    """Return the slot of a state, or the free slot where it belongs, given its home slot."""
     slot = home
-    while slots[slot] != EMPTY and slots[slot] != key:
+    while slots[slot] != EMPTY and slots[slot] != state:
         slot += 1
         if slot == slots.size:
             slot = 0
     return slot
 
 
-@kernel
-def absorb(shard, own, output, first, orbit):
-    """Add the new states among a shard's rows, from `first` on, while there is room.
-
-    Return the number of rows that are done.
-
-    `orbit` is the number of all renamings. A state has `orbit` / (size of its stabiliser) distinct renamings.
-
-    The tables are larger than the processor's cache, and each row accesses other places in them. So the data for a
-    whole block of rows is prefetched: this waits for memory once per block instead of once per row.
-    """
-    processes, counts = shard.networks.shape[1], shard.counts
-    room = min(shard.states.size, shard.state_slots.size * 7 // 10)
-    room_for_networks = min(shard.networks.shape[0], shard.network_slots.size * 7 // 10)
-    start, end = output.starts[own], output.starts[own + 1]
-    for block in range(start + first, end, BLOCK):
-        if counts[0] + BLOCK > room or counts[1] + BLOCK > room_for_networks:
-            return block - start
-        stop = min(block + BLOCK, end)
-        for done in range(block, stop):
-            number = output.order[done]
-            read_ahead(output.rows, number * output.rows.shape[1])
-            read_ahead(shard.network_slots, home_of(output.hashes[number], shard.network_slots.size))
-        for done in range(block, stop):
-            slot = home_of(output.hashes[output.order[done]], shard.network_slots.size)
-            read_ahead(shard.networks, shard.network_slots[slot] * processes)
-        for done in range(block, stop):
-            number = output.order[done]
-            row = output.rows[number]
-            network = np.int64(row[processes + 1])
-            if network == UNKNOWN:
-                network = put_row(shard.networks, shard.network_slots, counts[1], row, output.hashes[number])
-                counts[1] = max(counts[1], network + 1)
-            key = (np.int64(row[processes]) << 32) | network
-            home = home_of(scattered(key), shard.state_slots.size)
-            shard.block[done - block, 0], shard.block[done - block, 1] = key, home
-            read_ahead(shard.state_slots, home)
-        for done in range(block, stop):
-            key = shard.block[done - block, 0]
-            slot = find_state(shard.state_slots, key, shard.block[done - block, 1])
-            if shard.state_slots[slot] == EMPTY:
-                shard.state_slots[slot] = key
-                shard.states[counts[0]] = key
-                counts[0] += 1
-                counts[2] += orbit // output.rows[output.order[done], processes + 2]
-    return end - start
+@inline
+def slot_of_state(slots, state):
+    return probe_state(slots, state, home_slot(hash_key(state), slots.size))
 
 
 @kernel
-def move_states(old_slots, slots):
-    for position in range(old_slots.size):
-        key = old_slots[position]
-        if key != EMPTY:
-            slots[find_state(slots, key, home_of(scattered(key), slots.size))] = key
+def rehash_states(old_slots, slots):
+    """Copy all states of a hash set into an empty, larger one."""
+    for old_slot in range(old_slots.size):
+        state = old_slots[old_slot]
+        if state != EMPTY:
+            slots[slot_of_state(slots, state)] = state
+
+
+# Searching backwards (see `recovery`)
 
 
 @kernel
 def number_slots(states, count, slots, numbers):
-    """Write to `numbers` the number of the state in each slot."""
+    """Write the number of the state in each slot to `numbers[slot]`."""
     for number in range(count):
-        numbers[find_state(slots, states[number], home_of(scattered(states[number]), slots.size))] = number
+        numbers[slot_of_state(slots, states[number])] = number
 
 
 @kernel
 def find_states(shard, numbers, rows, found):
-    """Write the numbers of states, given as rows; `numbers` has the number for each slot."""
+    """Write the state number of each row of successors to `found`, or UNKNOWN. `numbers` is from `number_slots`."""
     processes = shard.networks.shape[1]
     for position in range(rows.shape[0]):
-        value = hash_of(rows[position], 0, processes)
-        network = find_row(shard.networks, shard.network_slots, rows[position], value)
+        row = rows[position]
+        network = find_row(shard.networks, shard.network_slots, row, hash_row(row, processes))
         found[position] = UNKNOWN
         if network >= 0:
-            key = (np.int64(rows[position, processes]) << 32) | network
-            slot = find_state(shard.state_slots, key, home_of(scattered(key), shard.state_slots.size))
+            state = (np.int64(row[processes + ROW_COMBINATION]) << 32) | network
+            slot = slot_of_state(shard.state_slots, state)
             if shard.state_slots[slot] != EMPTY:
                 found[position] = numbers[slot]
 
 
 @kernel
-def mark_backwards(starts, sources, marked, queue):
+def mark_backwards(starts, sources, marked, stack):
     """Mark every state from which a marked one is reachable.
 
-    `sources[starts[s] : starts[s + 1]]` are the predecessors of s. `queue` has room for all states.
+    `sources[starts[s] : starts[s + 1]]` are the predecessors of s. `stack` has room for all states.
     """
-    waiting = 0
+    height = 0
     for state in range(marked.size):
         if marked[state]:
-            queue[waiting] = state
-            waiting += 1
-    while waiting > 0:
-        waiting -= 1
-        state = queue[waiting]
+            stack[height] = state
+            height += 1
+    while height > 0:
+        height -= 1
+        state = stack[height]
         for position in range(starts[state], starts[state + 1]):
-            before = sources[position]
-            if not marked[before]:
-                marked[before] = True
-                queue[waiting] = before
-                waiting += 1
+            predecessor = sources[position]
+            if not marked[predecessor]:
+                marked[predecessor] = True
+                stack[height] = predecessor
+                height += 1

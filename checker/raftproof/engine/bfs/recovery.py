@@ -1,11 +1,22 @@
-"""Checks that a goal is reachable from every state (AG EF) by searching backwards from it."""
+"""Decides `recoverable` properties: from every state, a goal is still reachable (AG EF in CTL).
+
+After a complete exact search, this module marks the states with the goal, and then all their ancestors. A state that
+stays unmarked is a *trap*. The counterexample is a shortest path to one.
+
+The search stores no transitions, so they are computed again here. Arrays over all states have those of shard 0 first,
+then those of shard 1, and so on.
+
+A duplicating network never removes a message: in the search, a lost message is one that is not delivered yet. But the
+goal must be reachable even if the messages are really gone. So there, the marking runs on a second search, which starts
+from every combination with an empty network (`ExactSearch.after_loss`).
+"""
 
 from typing import NamedTuple
 
 import numpy as np
 
 from raftproof.engine.bfs.kernels import mark_backwards
-from raftproof.engine.bfs.search import SHARDS, ExactSearch, Found, batches
+from raftproof.engine.bfs.search import SHARDS, ExactSearch, StateId, batches
 from raftproof.engine.counterexamples import counterexample, trapped
 from raftproof.engine.monitor import Evaluator
 from raftproof.engine.result import GlobalState
@@ -17,11 +28,20 @@ BYTES_WHILE_SORTED = 24
 """Bytes per transition while sorting: source and target, both twice, and the order."""
 
 
-class Incoming(NamedTuple):
-    """Transitions by target: `sources[starts[s] : starts[s + 1]]` are the predecessors of s."""
+class Predecessors(NamedTuple):
+    """All transitions, sorted by their target."""
 
     starts: Array
+    """[state] -> where its predecessors start in `sources`. One more item marks the end."""
     sources: Array
+    """int32[transition] -> state."""
+
+
+class Trap(NamedTuple):
+    """A state from which the goal is not reachable."""
+
+    state: StateId
+    depth: int
 
 
 class CompleteSearch(ExactSearch):
@@ -29,73 +49,81 @@ class CompleteSearch(ExactSearch):
 
     def _search(self) -> None:
         super()._search()
-        check_recoverable(self)
+        if self.visited_all and self.monitor.recoverable:
+            check_recoverable(self)
 
 
 def check_recoverable(search: ExactSearch) -> None:
-    """Look for a state that cannot reach a goal; record it as the search's counterexample."""
-    if not search.visited_all or not search.monitor.recoverable:
-        return
+    """Look for a trap, and record the path to it as the search's counterexample."""
     network = search.semantics.system.network
     loses_all = network is Network.DUPLICATING
     future = search.after_loss() if loses_all else search
-    incoming = incoming_transitions(future) if future.limit is None else None
-    if incoming is None:
+    predecessors = find_predecessors(future) if future.limit is None else None
+    if predecessors is None:
         search.limit = future.limit
         return
     for evaluator in search.monitor.recoverable:
-        has = np.array([has_goal(search, evaluator, row) for row in search.combinations.rows], np.bool_)
-        marked = of_states(future, has)
-        mark_backwards(incoming.starts, incoming.sources, marked, np.empty(len(marked), np.int64))
-        trap = nearest(search, of_states(search, recovers(future, marked)) if loses_all else marked)
+        is_goal = np.array([has_goal(search, evaluator, row) for row in search.combinations.rows], np.bool_)
+        can_recover = by_state(future, is_goal)
+        mark_backwards(predecessors.starts, predecessors.sources, can_recover, np.empty(len(can_recover), np.int64))
+        if loses_all:
+            can_recover = by_state(search, by_initial_combination(future, can_recover))
+        trap = nearest_trap(search, can_recover)
         if trap is not None:
-            found = counterexample(search.semantics, evaluator.property.name, search.path_to(*trap)[0])
-            search.counterexample = trapped(found, network, bool(has.any()))
+            events, _ = search.path_to(trap.state, trap.depth)
+            found = counterexample(search.semantics, evaluator.property.name, events)
+            search.counterexample = trapped(found, network, bool(is_goal.any()))
             return
 
 
-def of_states(search: ExactSearch, of_combinations: Array) -> Array:
-    """Return the flag of each state's combination, for all states, shard by shard."""
-    return np.concatenate([of_combinations[shard.combination_numbers()] for shard in search.shards])
+def by_state(search: ExactSearch, flags: Array) -> Array:
+    """Given a flag for each combination, return one for each state."""
+    return np.concatenate([flags[shard.combination_numbers()] for shard in search.shards])
 
 
-def recovers(future: ExactSearch, marked: Array) -> Array:
-    """Return for each combination whether its state without messages is marked."""
+def by_initial_combination(future: ExactSearch, flags: Array) -> Array:
+    """Given a flag for each state after the loss, return for each combination that of its state without messages."""
     result = np.zeros(len(future.combinations), np.bool_)
-    for shard, count in zip(future.shards, future.levels[1], strict=True):
-        result[shard.combination_numbers()[:count]] = marked[:count]
-        marked = marked[shard.states :]
+    for shard, offset, initial_count in zip(future.shards, shard_offsets(future)[:-1], future.levels[1], strict=True):
+        result[shard.combination_numbers()[:initial_count]] = flags[offset : offset + initial_count]
     return result
 
 
-def incoming_transitions(search: ExactSearch) -> Incoming | None:
-    """Return all transitions by target, with states numbered by shard; None at a limit."""
+def shard_offsets(search: ExactSearch) -> Array:
+    """Return where each shard starts in an array over all states. One more item marks the end."""
+    return np.cumsum([0, *(shard.states for shard in search.shards)])
+
+
+def find_predecessors(search: ExactSearch) -> Predecessors | None:
+    """Expand all states again, and return the transitions. At a limit, set `search.limit` and return None."""
     search.budget.afford(BYTES_WHILE_SORTED * search.transitions)
-    counts = [shard.states for shard in search.shards]
-    offsets = np.concatenate([[0], np.cumsum(counts)])
-    sources, targets = [np.empty(0, np.int32)], [np.empty(0, np.int32)]
+    offsets = shard_offsets(search)
     indexes = [shard.index() for shard in search.shards]
-    for batch in batches([0] * SHARDS, counts):
+    sources = [np.empty(0, np.int32)]
+    targets = [np.empty(0, np.int32)]
+    for batch in batches([0] * SHARDS, [shard.states for shard in search.shards]):
         for chunk, output in zip(batch, search.expand(batch), strict=True):
-            for own, shard in enumerate(search.shards):
-                chosen = output.order[output.starts[own] : output.starts[own + 1]]
-                found = shard.find(output.rows[chosen], indexes[own])
-                sources.append((chunk.states[output.sources[chosen]] + offsets[chunk.shard]).astype(np.int32))
-                targets.append((found + offsets[own]).astype(np.int32))
+            for number, shard in enumerate(search.shards):
+                successors = output.by_shard[output.shard_starts[number] : output.shard_starts[number + 1]]
+                source_states = chunk.states[output.sources[successors]]
+                target_states = shard.find(output.rows[successors], indexes[number])
+                sources.append((source_states + offsets[chunk.shard]).astype(np.int32))
+                targets.append((target_states + offsets[number]).astype(np.int32))
         search.limit = search.budget.limit_reached(search.states, search.transitions, search.depth, 0)
         if search.limit is not None:
             return None
-    target = np.concatenate(targets)
-    order = np.argsort(target, kind="stable")
-    starts = np.searchsorted(target[order], np.arange(offsets[-1] + 1))
-    return Incoming(starts, np.concatenate(sources)[order])
+    all_targets = np.concatenate(targets)
+    order = np.argsort(all_targets, kind="stable")
+    starts = np.searchsorted(all_targets[order], np.arange(offsets[-1] + 1))
+    return Predecessors(starts, np.concatenate(sources)[order])
 
 
 def has_goal(search: ExactSearch, evaluator: Evaluator, combination: Array) -> bool:
-    """Return whether the goal is true. Raises ModelError if renamed processes change the answer."""
+    """Return whether the goal is true in a combination. Raises ModelError if its permutations disagree."""
     processes, ghost = search.tables.combination(combination)
-    state, symmetry = GlobalState(processes, frozenset(), ghost), search.symmetry
-    values = {evaluator.is_true_somewhere(symmetry.state(state, names)) for names in symmetry.permutations}
+    state = GlobalState(processes, frozenset(), ghost)
+    symmetry = search.symmetry
+    values = {evaluator.is_true_somewhere(symmetry.state(state, permutation)) for permutation in symmetry.permutations}
     if len(values) > 1:
         raise ModelError(
             f"the goal of {evaluator.property.name!r} tells the processes apart, but permute declares them "
@@ -104,15 +132,15 @@ def has_goal(search: ExactSearch, evaluator: Evaluator, combination: Array) -> b
     return values.pop()
 
 
-def nearest(search: ExactSearch, marked: Array) -> tuple[Found, int] | None:
-    """Return the unmarked state of the lowest level, and that level, None if all are marked."""
-    best: tuple[Found, int] | None = None
-    for number, shard in enumerate(search.shards):
-        # A shard numbers its states level by level, so its first unmarked state is one of its nearest.
-        own, marked = marked[: shard.states], marked[shard.states :]
-        if not own.all():
-            first = int(np.argmin(own))
-            level = next(level for level, ends in enumerate(search.levels[1:]) if first < ends[number])
-            if best is None or level < best[1]:
-                best = Found(number, first), level
-    return best
+def nearest_trap(search: ExactSearch, can_recover: Array) -> Trap | None:
+    """Return a trap of the lowest depth, None if every state can recover."""
+    offsets = shard_offsets(search)
+    traps = []
+    for shard in range(SHARDS):
+        flags = can_recover[offsets[shard] : offsets[shard + 1]]
+        if not flags.all():
+            # A shard numbers its states level by level, so its first trap is one of its nearest.
+            first = int(np.argmin(flags))
+            depth = next(depth for depth, stops in enumerate(search.levels[1:]) if first < stops[shard])
+            traps.append(Trap(StateId(shard, first), depth))
+    return min(traps, key=lambda trap: trap.depth, default=None)

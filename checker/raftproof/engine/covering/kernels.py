@@ -1,433 +1,560 @@
-"""Kernels of the covering search: `expand` takes steps from kept states, `absorb` keeps the uncovered results.
+"""The inner loops of the covering search: `expand_kept` computes successors, `absorb_uncovered` keeps the maximal ones.
 
-A network is a row of bits: first the messages to process 0, then those to process 1, and so on, with the same number of
-words for each process. A kept state has two rows: a minimal set of messages in flight, and its *closure*, which also
-contains every irrelevant message (`kernels.relevance`). The part of a row for one process is an *inbox*. Few inboxes
-are distinct, so kept states store their numbers.
+A *network* is a set of messages, as a row of bits. It has the same number of words for each receiver; these words are
+the receiver's *inbox*, in which the bit of a message is its place. With two processes and one word each:
+
+    [0b001, 0b110]    the message with place 0 to process 0, and those with places 1 and 2 to process 1
+
+The *closure* of a network also has every message that is irrelevant next to it (see `relevance`). A kept state *covers*
+a state of the same combination if its closure contains that state's network: it can do all that the other can.
+
+A successor goes through these stages:
+
+1. `saturate` adds the messages of all steps that only send. Such a step leads to a state that covers its source, so it
+   is taken at once, and never counts as a transition.
+2. `is_covered` drops the successor if a kept state covers it.
+3. `compute_closure` computes its closure, and `unlink_covered` drops the kept states that it covers.
+4. `remove_irrelevant` removes the messages that need not be delivered, and `keep` stores it.
+
+States of different combinations are never compared. So the kept states are divided into shards by combination, and each
+thread absorbs into its own shard, without locks.
+
+Functions that "return False after a miss" follow the protocol of `tables.miss_kernels`.
 """
 
 from typing import NamedTuple
 
 import numpy as np
 
+from raftproof.engine.covering.bit_kernels import (
+    WORD_BITS,
+    add_bit,
+    has_bit,
+    lowest_bit,
+    remove_bit,
+    without_lowest_bit,
+)
+from raftproof.engine.covering.relevance_kernels import ALWAYS_ROW, FIRST_GROUP_ROW, RelevanceArrays
 from raftproof.engine.jit.kernel import inline, kernel
-from raftproof.engine.tables.kernels import *
-from raftproof.engine.tables.row_kernels import EMPTY, WORD, add_bit, get, has_bit, hash_of, lowest_bit, put_row
-
-NOBODY = -1
+from raftproof.engine.tables.kernels import (
+    AFTER,
+    DISABLED,
+    FIRST_SEND,
+    FORBIDDEN_MOVE,
+    NO_NOTICE,
+    NOTICE,
+    OVERFLOWED,
+    PERMUTATION_BITS,
+    PERMUTATION_MASK,
+    SEND_COUNT,
+    SUCCESSOR_COUNT,
+    UNKNOWN,
+    CombinationArrays,
+    LocalArrays,
+    permute_combination,
+)
+from raftproof.engine.tables.miss_kernels import (
+    MISS_CLOSURE,
+    MISS_DELIVERY,
+    MISS_INPUTS,
+    MISS_MOVE,
+    CacheMisses,
+    defer,
+    record_miss,
+)
+from raftproof.engine.tables.row_kernels import EMPTY, compare_rows, copy_row, hash_row, intern_row, map_get
 
 SHARDS = 8
-"""Number of shards. A combination belongs to shard `combination % SHARDS`."""
+"""A combination belongs to shard `combination % SHARDS`, in which it is number `combination // SHARDS`."""
+
+NO_STATE = -1
+"""Ends a list of kept states. It is also the parent of the initial state."""
+
+# A *reference* names a kept state in any shard: `(shard << STATE_BITS) | state`.
+STATE_BITS = 40
+STATE_MASK = (1 << STATE_BITS) - 1
 
 
-class Mail(NamedTuple):
-    """Messages as bits, and their renamings."""
+class MessageBits(NamedTuple):
+    """The bit of each message in a network. It changes when networks get more words."""
 
-    bits: np.ndarray  # message -> bit
-    messages: np.ndarray  # bit -> message
-    renamed: np.ndarray  # message, renaming -> message
+    bits: np.ndarray
+    """int32[message] -> bit."""
+    messages: np.ndarray
+    """int32[bit] -> message; UNKNOWN for a bit that is not used yet."""
+    permuted: np.ndarray
+    """int32[message, permutation] -> message."""
 
 
-class Closures(NamedTuple):
-    """Irrelevant messages, computed by `raftproof.engine.covering.relevance.Relevance`.
+class CoveringTables(NamedTuple):
+    """The tables that all shards share. The kernels here only read them."""
 
-    An entry describes a node under a class of ghosts. `downs[starts[e]]` are the messages to the node that never
-    matter, and `downs[starts[e] + 1 + kind]` those that do not matter if a message of that kind is in flight.
+    local: LocalArrays
+    combinations: CombinationArrays
+    message_bits: MessageBits
+    relevance: RelevanceArrays
+
+
+# Positions in `AntichainArrays.counts`.
+KEPT_COUNT = 0  # states that were ever kept
+COVERED_COUNT = 1  # those of them that a later state covers
+INBOX_COUNT = 2
+
+
+class AntichainArrays(NamedTuple):
+    """The kept states of one shard, numbered in the order of their arrival. `antichains.Antichains` owns these arrays.
+
+    The uncovered states of each combination form a linked list, from the newest to the oldest. A state that becomes
+    covered leaves the list but keeps its number, because the path to a violation may lead through it.
     """
 
-    ghost_classes: np.ndarray  # ghost -> class
-    entries: np.ndarray  # node, class -> entry, UNKNOWN
-    kinds: np.ndarray  # entry, place -> kind of message, UNKNOWN for messages that were seen later
-    starts: np.ndarray
-    downs: np.ndarray  # rows of bits, for one receiver
-    is_used: bool
-
-
-class Model(NamedTuple):
-    """All tables that the shards share."""
-
-    local: Local
-    combinations: Combinations
-    mail: Mail
-    closures: Closures
-
-
-class Kept(NamedTuple):
-    """The kept states of one shard. `counts`: states ever kept, states covered now, inboxes."""
-
-    heads: np.ndarray  # combination // SHARDS -> its newest kept state, NOBODY
-    nexts: np.ndarray  # kept state -> the previous one of the same combination, NOBODY
-    combinations: np.ndarray
-    networks: np.ndarray  # kept state, pid -> inbox
-    closures: np.ndarray
-    inboxes: np.ndarray
-    slots: np.ndarray  # hash table of the inboxes
-    parents: np.ndarray  # shard << 40 | kept state before the step
-    steps: np.ndarray  # the step that led here
-    renamings: np.ndarray  # the renaming after the step
+    heads: np.ndarray
+    """int32[combination // SHARDS] -> the first state in its list, or NO_STATE."""
+    nexts: np.ndarray
+    """int32[state] -> the next state in its list, or NO_STATE."""
     covered: np.ndarray
+    """uint8[state] -> 1 if it has left its list."""
+    combinations: np.ndarray
+    """int32[state] -> combination."""
+    networks: np.ndarray
+    """int32[state, pid] -> inbox: the messages that are delivered when the state is expanded."""
+    closures: np.ndarray
+    """int32[state, pid] -> inbox: the messages that count when states are compared. A superset of the network."""
+    inboxes: np.ndarray
+    """uint64[inbox, word]. Few inboxes are distinct, so each is stored once, and states have their numbers."""
+    inbox_slots: np.ndarray
+    """With `inboxes`, a row set."""
+    parents: np.ndarray
+    """int64[state] -> a reference to its predecessor, or NO_STATE."""
+    steps: np.ndarray
+    """int32[state] -> the step from the predecessor."""
+    permutations: np.ndarray
+    """int32[state] -> the permutation that was applied after that step."""
     counts: np.ndarray
+    """int64[KEPT_COUNT, COVERED_COUNT or INBOX_COUNT]."""
 
 
-class Output(NamedTuple):
-    """Successors found by `expand`. `counts`: rows, transitions, 1 if the output was too small."""
+class CoveringSuccessors(NamedTuple):
+    """The buffer to which one thread writes the successors of a chunk of states, one for each transition."""
 
     combinations: np.ndarray
+    """int32[successor] -> combination."""
     networks: np.ndarray
+    """uint64[successor, word]: its network, permuted like the combination, and not saturated yet."""
     sources: np.ndarray
+    """int64[successor] -> a reference to its predecessor."""
     steps: np.ndarray
-    renamings: np.ndarray
+    """int32[successor] -> the step from the predecessor."""
+    permutations: np.ndarray
+    """int32[successor] -> the permutation that was applied after that step."""
     counts: np.ndarray
-    questions: CacheMisses
+    """int64[SUCCESSOR_COUNT or OVERFLOWED]."""
+    misses: CacheMisses
+    """The deferred items are kept states. None of their successors is in the buffer."""
 
 
-class Work(NamedTuple):
-    """Scratch space of one thread: three networks and a combination."""
+class CoveringScratch(NamedTuple):
+    """The temporary arrays of one shard in `absorb_uncovered`. The first three are networks: uint64[word]."""
 
     network: np.ndarray
+    """The network of the successor that is being absorbed."""
     closure: np.ndarray
-    renamed: np.ndarray
+    """Its closure."""
+    permuted: np.ndarray
+    """A permutation of one of these two."""
     combination: np.ndarray
+    """A row like those of `CombinationArrays.rows`."""
 
 
 @inline
-def words_of(model, row):
-    return row.size // model.local.permutations.shape[1]
-
-
-@kernel
-def expand(kept, shard, todo, model, output, network):
-    """Write the successors of the kept states in `todo`, except for steps that only send. `network` is scratch."""
-    output.counts[:] = 0
-    output.questions.counts[:] = 0
-    for number in todo:
-        rows, transitions = output.counts[0], output.counts[1]
-        words = kept.inboxes.shape[1]
-        for pid in range(kept.networks.shape[1]):
-            copy(kept.inboxes[kept.networks[number, pid]], network[pid * words : (pid + 1) * words])
-        if not expand_one(kept, shard, number, network, model, output):
-            output.counts[0], output.counts[1] = rows, transitions
-            wait(output.questions, number)
-        if output.counts[2]:
-            return
-
-
-@kernel
-def expand_one(kept, shard, number, network, model, output):
-    """Expand one kept state; return False if an answer is missing."""
-    local = model.local
-    words = words_of(model, network)
-    known = True
-    for pid in range(local.permutations.shape[1]):
-        node = model.combinations.rows[kept.combinations[number], pid]
-        start = local.input_starts[node]
-        if start == UNKNOWN:
-            known = record_miss(output.questions, OPEN, np.int64(node))
-            continue
-        for position in range(start, start + local.input_counts[node]):
-            known &= take(local.input_steps[position], kept, shard, number, network, model, output)
-        for word in range(pid * words, (pid + 1) * words):
-            rest = network[word]
-            while rest:
-                place = (word - pid * words) * WORD + lowest_bit(rest)
-                rest &= rest - np.uint64(1)
-                step = local.reactions[node, place]
-                if step == UNKNOWN:
-                    message = model.mail.messages[pid * words * WORD + place]
-                    known = record_miss(output.questions, REACT, (np.int64(node) << 32) | message)
-                elif step != DISABLED:
-                    known &= take(step, kept, shard, number, network, model, output)
-    return known
-
-
-@kernel
-def take(step, kept, shard, number, network, model, output):
-    """Write the state after a step that does not only send; return False without an answer."""
-    source = np.int64(kept.combinations[number])
-    move = move_of(source, step, model, output.questions)
-    if move == EMPTY:
-        return False
-    if move == FORBIDDEN or move == source << RENAMING_BITS:
-        return True
-    row = output.counts[0]
-    if row == output.combinations.size:
-        output.counts[2] = 1
-        return True
-    renaming = move & ((1 << RENAMING_BITS) - 1)
-    rename_network(network, renaming, model, output.networks[row])
-    local, mail = model.local, model.mail
-    start = local.steps[step, FIRST_SEND]
-    for position in range(start, start + local.steps[step, SENDS]):
-        add_bit(output.networks[row], mail.bits[mail.renamed[local.sends[position], renaming]])
-    output.combinations[row] = move >> RENAMING_BITS
-    output.sources[row] = (np.int64(shard) << 40) | number
-    output.steps[row], output.renamings[row] = step, renaming
-    output.counts[0] += 1
-    output.counts[1] += 1
-    return True
+def words_per_inbox(network, tables):
+    return network.size // tables.local.permutations.shape[1]
 
 
 @inline
-def move_of(combination, step, model, questions):
-    """Return the effect of a step on a combination. If it is not computed yet, request it and return EMPTY."""
+def find_move(combination, step, tables, misses):
+    """Return the move of a step in a combination; EMPTY after a miss."""
     key = (combination << 32) | step
-    move = get(model.combinations.keys, model.combinations.values, key)
+    move = map_get(tables.combinations.move_keys, tables.combinations.move_values, key)
     if move == EMPTY:
-        record_miss(questions, MOVE, key)
+        record_miss(misses, MISS_MOVE, key)
     return move
 
 
 @kernel
-def rename_network(network, renaming, model, renamed):
-    if renaming == 0:
-        copy(network, renamed)
+def permute_network(network, permutation, tables, permuted):
+    """Write a permutation of a network to `permuted`."""
+    if permutation == 0:
+        copy_row(network, permuted)
         return
-    renamed[:] = 0
+    message_bits = tables.message_bits
+    permuted[:] = 0
     for word in range(network.size):
         rest = network[word]
         while rest:
-            message = model.mail.messages[word * WORD + lowest_bit(rest)]
-            rest &= rest - np.uint64(1)
-            add_bit(renamed, model.mail.bits[model.mail.renamed[message, renaming]])
+            message = message_bits.messages[word * WORD_BITS + lowest_bit(rest)]
+            rest = without_lowest_bit(rest)
+            add_bit(permuted, message_bits.bits[message_bits.permuted[message, permutation]])
+
+
+# Expanding
 
 
 @kernel
-def absorb(kept, todo, first, output, model, work, questions):
-    """Keep the uncovered rows of `todo`, from `first` on, while there is room.
-
-    Return the number of rows that are done. Rows with missing answers wait in `questions`.
-    """
-    for done in range(first, todo.size):
-        if kept.counts[0] == kept.combinations.size or kept.counts[2] + 2 * kept.networks.shape[1] > len(kept.inboxes):
-            return done
-        row = todo[done]
-        combination = np.int64(output.combinations[row])
-        copy(output.networks[row], work.network)
-        if not saturate(combination, model, work, questions):
-            wait(questions, row)
-        elif not is_covered(combination, kept, model, work):
-            if not close(combination, model, work, questions):
-                wait(questions, row)
-                continue
-            leave_out_covered(combination, kept, model, work)
-            leave_out_needless(combination, model, work)
-            keep(combination, row, kept, output, work)
-    return todo.size
+def expand_kept(kept, shard, chunk, tables, output, network):
+    """Write the successors of the kept states in `chunk` to `output`. `network` is scratch."""
+    output.counts[:] = 0
+    output.misses.counts[:] = 0
+    words = kept.inboxes.shape[1]
+    for state in chunk:
+        count_before = output.counts[SUCCESSOR_COUNT]
+        for pid in range(kept.networks.shape[1]):
+            copy_row(kept.inboxes[kept.networks[state, pid]], network[pid * words : (pid + 1) * words])
+        if not expand_state(kept, shard, state, network, tables, output):
+            # The state will be expanded again, and no transition may count twice.
+            output.counts[SUCCESSOR_COUNT] = count_before
+            defer(output.misses, state)
+        if output.counts[OVERFLOWED]:
+            return
 
 
 @kernel
-def saturate(combination, model, work, questions):
-    """Add all messages that can be sent without another change; return False without an answer."""
-    local, network = model.local, work.network
-    words = words_of(model, network)
-    known, is_growing = True, True
-    while is_growing:
-        is_growing = False
-        for pid in range(local.permutations.shape[1]):
-            node = model.combinations.rows[combination, pid]
-            start = local.input_starts[node]
-            if start == UNKNOWN:
-                known = record_miss(questions, OPEN, np.int64(node))
-                continue
-            for position in range(start, start + local.input_counts[node]):
-                added = add_sends(combination, node, local.input_steps[position], model, network, questions)
-                known &= added != UNKNOWN
-                is_growing |= added > 0
-            for word in range(pid * words, (pid + 1) * words):
-                rest = network[word]
-                while rest:
-                    place = (word - pid * words) * WORD + lowest_bit(rest)
-                    rest &= rest - np.uint64(1)
-                    step = local.reactions[node, place]
-                    if step == UNKNOWN:
-                        message = model.mail.messages[pid * words * WORD + place]
-                        known = record_miss(questions, REACT, (np.int64(node) << 32) | message)
-                    elif step != DISABLED:
-                        added = add_sends(combination, node, step, model, network, questions)
-                        known &= added != UNKNOWN
-                        is_growing |= added > 0
-        if not known:
-            return False
+def expand_state(kept, shard, state, network, tables, output):
+    """Take every input and deliver every message in one state; return False after a miss."""
+    local = tables.local
+    words = words_per_inbox(network, tables)
+    known = True  # go on after a miss, so that one pass finds as many missing entries as possible
+    for pid in range(local.permutations.shape[1]):
+        node = tables.combinations.rows[kept.combinations[state], pid]
+        first_input = local.input_starts[node]
+        if first_input == UNKNOWN:
+            known = record_miss(output.misses, MISS_INPUTS, np.int64(node))
+            continue
+        for position in range(first_input, first_input + local.input_counts[node]):
+            known &= take_step(local.input_steps[position], kept, shard, state, network, tables, output)
+        for word in range(words):
+            rest = network[pid * words + word]
+            while rest:
+                place = word * WORD_BITS + lowest_bit(rest)
+                rest = without_lowest_bit(rest)
+                step = local.deliveries[node, place]
+                if step == UNKNOWN:
+                    message = tables.message_bits.messages[pid * words * WORD_BITS + place]
+                    known = record_miss(output.misses, MISS_DELIVERY, (np.int64(node) << 32) | message)
+                elif step != DISABLED:
+                    known &= take_step(step, kept, shard, state, network, tables, output)
+    return known
+
+
+@kernel
+def take_step(step, kept, shard, state, network, tables, output):
+    """Write the successor of a state by one step; return False after a miss."""
+    combination = np.int64(kept.combinations[state])
+    move = find_move(combination, step, tables, output.misses)
+    if move == EMPTY:
+        return False
+    only_sends = move == (combination << PERMUTATION_BITS)  # `saturate` took this step before the state was kept
+    if move == FORBIDDEN_MOVE or only_sends:
+        return True
+    successor = output.counts[SUCCESSOR_COUNT]
+    if successor == output.combinations.size:
+        output.counts[OVERFLOWED] = 1
+        return True
+    local = tables.local
+    message_bits = tables.message_bits
+    permutation = move & PERMUTATION_MASK
+    permute_network(network, permutation, tables, output.networks[successor])
+    first_send = local.steps[step, FIRST_SEND]
+    for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
+        message = message_bits.permuted[local.sends[send], permutation]
+        add_bit(output.networks[successor], message_bits.bits[message])
+    output.combinations[successor] = move >> PERMUTATION_BITS
+    output.sources[successor] = (np.int64(shard) << STATE_BITS) | state
+    output.steps[successor] = step
+    output.permutations[successor] = permutation
+    output.counts[SUCCESSOR_COUNT] += 1
     return True
 
 
+# Absorbing
+
+
+@kernel
+def absorb_uncovered(kept, successors, first, output, tables, scratch, misses):
+    """Keep the uncovered ones of `successors[first:]`; return the position of the first without room, or the end.
+
+    `successors` are numbers in `output`, all of this shard. Those that miss an entry are deferred.
+    """
+    max_new_inboxes = 2 * kept.networks.shape[1]  # of a network and its closure
+    for position in range(first, successors.size):
+        has_room = kept.counts[KEPT_COUNT] < kept.combinations.size and kept.counts[
+            INBOX_COUNT
+        ] + max_new_inboxes <= len(kept.inboxes)
+        if not has_room:
+            return position
+        successor = successors[position]
+        combination = np.int64(output.combinations[successor])
+        copy_row(output.networks[successor], scratch.network)
+        if not saturate(combination, tables, scratch.network, misses):
+            defer(misses, successor)
+            continue
+        if is_covered(combination, kept, tables, scratch):
+            continue
+        if not compute_closure(combination, tables, scratch, misses):
+            defer(misses, successor)
+            continue
+        unlink_covered(combination, kept, tables, scratch)
+        remove_irrelevant(combination, tables, scratch.network)
+        keep(combination, successor, kept, output, scratch)
+    return successors.size
+
+
+@kernel
+def saturate(combination, tables, network, misses):
+    """Add the messages of all steps that only send, until there are no new ones; return False after a miss."""
+    local = tables.local
+    words = words_per_inbox(network, tables)
+    known = True
+    has_grown = True
+    while known and has_grown:
+        has_grown = False
+        for pid in range(local.permutations.shape[1]):
+            node = tables.combinations.rows[combination, pid]
+            first_input = local.input_starts[node]
+            if first_input == UNKNOWN:
+                known = record_miss(misses, MISS_INPUTS, np.int64(node))
+                continue
+            for position in range(first_input, first_input + local.input_counts[node]):
+                added = add_sends(combination, node, local.input_steps[position], tables, network, misses)
+                known &= added != UNKNOWN
+                has_grown |= added > 0
+            for word in range(words):
+                rest = network[pid * words + word]
+                while rest:
+                    place = word * WORD_BITS + lowest_bit(rest)
+                    rest = without_lowest_bit(rest)
+                    step = local.deliveries[node, place]
+                    if step == UNKNOWN:
+                        message = tables.message_bits.messages[pid * words * WORD_BITS + place]
+                        known = record_miss(misses, MISS_DELIVERY, (np.int64(node) << 32) | message)
+                    elif step != DISABLED:
+                        added = add_sends(combination, node, step, tables, network, misses)
+                        known &= added != UNKNOWN
+                        has_grown |= added > 0
+    return known
+
+
 @inline
-def add_sends(combination, node, step, model, network, questions):
-    """Add the messages of a step that only sends; return the number of new ones, or UNKNOWN."""
-    local, added = model.local, 0
+def add_sends(combination, node, step, tables, network, misses):
+    """If a step only sends, add its messages. Return the number of new ones; UNKNOWN after a miss."""
+    local = tables.local
+    added = 0
     after = local.steps[step, AFTER]
     if after != node and after != UNKNOWN:
         return added
-    if after == UNKNOWN or local.steps[step, NOTICE] >= 0:
-        move = move_of(combination, step, model, questions)
+    # Only a step with a notice can be forbidden or change the ghost. For the others, the lookup of a move is saved.
+    if after == UNKNOWN or local.steps[step, NOTICE] != NO_NOTICE:
+        move = find_move(combination, step, tables, misses)
         if move == EMPTY:
             return UNKNOWN
-        if move != combination << RENAMING_BITS:
+        if move != (combination << PERMUTATION_BITS):
             return added
-    start = local.steps[step, FIRST_SEND]
-    for position in range(start, start + local.steps[step, SENDS]):
-        bit = model.mail.bits[local.sends[position]]
+    first_send = local.steps[step, FIRST_SEND]
+    for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
+        bit = tables.message_bits.bits[local.sends[send]]
         if not has_bit(network, bit):
             add_bit(network, bit)
             added += 1
     return added
 
 
-@inline
-def renamings_of(combination, model):
-    """Return the end of the renamings that may leave a combination unchanged."""
-    return model.local.permutations.shape[0] if model.combinations.ties[combination] > 1 else 1
+# If a permutation leaves a combination unchanged, the permuted network gives an equivalent state of that combination.
+# A least network would not help to find subsets, so the next two kernels compare under each such permutation.
+
+
+@kernel
+def is_covered(combination, kept, tables, scratch):
+    """Return whether a kept state covers `scratch.network`."""
+    head = kept.heads[combination // SHARDS]
+    if head == NO_STATE:
+        return False
+    for permutation in range(permutations_to_try(combination, tables)):
+        if leaves_unchanged(permutation, combination, tables, scratch):
+            permute_network(scratch.network, permutation, tables, scratch.permuted)
+            state = np.int64(head)
+            while state != NO_STATE:
+                if is_within_closure(scratch.permuted, kept, state):
+                    return True
+                state = np.int64(kept.nexts[state])
+    return False
+
+
+@kernel
+def unlink_covered(combination, kept, tables, scratch):
+    """Remove the kept states that `scratch.closure` covers from the list of their combination."""
+    for permutation in range(permutations_to_try(combination, tables)):
+        if not leaves_unchanged(permutation, combination, tables, scratch):
+            continue
+        permute_network(scratch.closure, permutation, tables, scratch.permuted)
+        previous = np.int64(NO_STATE)
+        state = np.int64(kept.heads[combination // SHARDS])
+        while state != NO_STATE:
+            following = np.int64(kept.nexts[state])
+            if contains_closure(scratch.permuted, kept, state):
+                kept.covered[state] = 1
+                kept.counts[COVERED_COUNT] += 1
+                if previous == NO_STATE:
+                    kept.heads[combination // SHARDS] = following
+                else:
+                    kept.nexts[previous] = following
+            else:
+                previous = state
+            state = following
 
 
 @inline
-def is_stabiliser(combination, renaming, model, work):
-    """Return whether a renaming leaves a combination unchanged."""
-    if renaming == 0:
+def permutations_to_try(combination, tables):
+    """Return the number of all permutations; 1 if only the identity leaves the combination unchanged."""
+    return tables.local.permutations.shape[0] if tables.combinations.stabiliser_sizes[combination] > 1 else 1
+
+
+@inline
+def leaves_unchanged(permutation, combination, tables, scratch):
+    if permutation == 0:
         return True
-    row = model.combinations.rows[combination]
-    rename_combination(renaming, model.local, row, work.combination)
-    return compare(row, work.combination, row.size) == 0
+    row = tables.combinations.rows[combination]
+    permute_combination(permutation, tables.local, row, scratch.combination)
+    return compare_rows(row, scratch.combination, row.size) == 0
 
 
 @inline
-def compare_with_closure(network, kept, number, is_smaller):
-    """Return whether a network is a subset of a kept state's closure; without `is_smaller`, a superset."""
+def is_within_closure(network, kept, state):
+    """Return whether a network is a subset of a kept state's closure."""
     words = kept.inboxes.shape[1]
     for pid in range(kept.closures.shape[1]):
-        inbox = kept.closures[number, pid]
+        inbox = kept.closures[state, pid]
         for word in range(words):
-            own, other = network[pid * words + word], kept.inboxes[inbox, word]
-            if own & ~other if is_smaller else other & ~own:
+            if network[pid * words + word] & ~kept.inboxes[inbox, word]:
+                return False
+    return True
+
+
+@inline
+def contains_closure(network, kept, state):
+    """Return whether a network is a superset of a kept state's closure."""
+    words = kept.inboxes.shape[1]
+    for pid in range(kept.closures.shape[1]):
+        inbox = kept.closures[state, pid]
+        for word in range(words):
+            if kept.inboxes[inbox, word] & ~network[pid * words + word]:
                 return False
     return True
 
 
 @kernel
-def is_covered(combination, kept, model, work):
-    """Return whether a kept state covers `work.network`, perhaps after a renaming."""
-    head = kept.heads[combination // SHARDS]
-    for renaming in range(renamings_of(combination, model) if head != NOBODY else 0):
-        if is_stabiliser(combination, renaming, model, work):
-            rename_network(work.network, renaming, model, work.renamed)
-            number = np.int64(head)
-            while number != NOBODY:
-                if compare_with_closure(work.renamed, kept, number, True):
-                    return True
-                number = np.int64(kept.nexts[number])
-    return False
-
-
-@kernel
-def close(combination, model, work, questions):
-    """Write the closure of `work.network`; return False if an answer is missing."""
-    closures, network = model.closures, work.network
-    copy(network, work.closure)
-    if not closures.is_used:
+def compute_closure(combination, tables, scratch, misses):
+    """Write the closure of `scratch.network` to `scratch.closure`; return False after a miss."""
+    relevance = tables.relevance
+    network = scratch.network
+    copy_row(network, scratch.closure)
+    if not relevance.is_used:
         return True
-    words, known = words_of(model, network), True
-    processes = model.local.permutations.shape[1]
-    of_ghost = closures.ghost_classes[model.combinations.rows[combination, processes]]
+    words = words_per_inbox(network, tables)
+    processes = tables.local.permutations.shape[1]
+    ghost_class = relevance.ghost_classes[tables.combinations.rows[combination, processes]]
+    known = True
     for pid in range(processes):
-        node = model.combinations.rows[combination, pid]
-        entry = closures.entries[node, of_ghost]
+        node = tables.combinations.rows[combination, pid]
+        entry = relevance.entries[node, ghost_class]
         if entry == UNKNOWN:
-            known = record_miss(questions, CLOSE, (np.int64(node) << 32) | of_ghost)
+            known = record_miss(misses, MISS_CLOSURE, (np.int64(node) << 32) | ghost_class)
             continue
-        include(pid * words, words, closures.downs[closures.starts[entry]], work.closure)
-        for word in range(pid * words, (pid + 1) * words):
-            rest = network[word]
+        start = relevance.starts[entry]
+        add_to_inbox(scratch.closure, pid, words, relevance.irrelevant[start + ALWAYS_ROW])
+        for word in range(words):
+            rest = network[pid * words + word]
             while rest:
-                kind = closures.kinds[entry, (word - pid * words) * WORD + lowest_bit(rest)]
-                rest &= rest - np.uint64(1)
-                if kind != UNKNOWN:
-                    include(pid * words, words, closures.downs[closures.starts[entry] + 1 + kind], work.closure)
+                group = relevance.groups[entry, word * WORD_BITS + lowest_bit(rest)]
+                rest = without_lowest_bit(rest)
+                if group != UNKNOWN:
+                    add_to_inbox(scratch.closure, pid, words, relevance.irrelevant[start + FIRST_GROUP_ROW + group])
     return known
 
 
 @inline
-def include(first, words, messages, network):
+def add_to_inbox(network, pid, words, messages):
     for word in range(words):
-        network[first + word] |= messages[word]
+        network[pid * words + word] |= messages[word]
 
 
 @kernel
-def leave_out_covered(combination, kept, model, work):
-    """Remove the kept states that `work.closure` covers from the list of their combination."""
-    for renaming in range(renamings_of(combination, model)):
-        if not is_stabiliser(combination, renaming, model, work):
-            continue
-        rename_network(work.closure, renaming, model, work.renamed)
-        before, number = np.int64(NOBODY), np.int64(kept.heads[combination // SHARDS])
-        while number != NOBODY:
-            following = np.int64(kept.nexts[number])
-            if not compare_with_closure(work.renamed, kept, number, False):
-                before = number
-            else:
-                kept.covered[number] = 1
-                kept.counts[1] += 1
-                if before == NOBODY:
-                    kept.heads[combination // SHARDS] = following
-                else:
-                    kept.nexts[before] = following
-            number = following
+def remove_irrelevant(combination, tables, network):
+    """Remove every message that the remaining ones make irrelevant. `compute_closure` has found all entries.
 
-
-@kernel
-def leave_out_needless(combination, model, work):
-    """Remove every message from `work.network` that the remaining ones make irrelevant."""
-    closures, network = model.closures, work.network
-    if not closures.is_used:
+    Messages are removed one at a time, so that one remains of two that make each other irrelevant.
+    """
+    relevance = tables.relevance
+    if not relevance.is_used:
         return
-    words, processes = words_of(model, network), model.local.permutations.shape[1]
-    of_ghost = closures.ghost_classes[model.combinations.rows[combination, processes]]
+    words = words_per_inbox(network, tables)
+    processes = tables.local.permutations.shape[1]
+    ghost_class = relevance.ghost_classes[tables.combinations.rows[combination, processes]]
     for pid in range(processes):
-        entry = closures.entries[model.combinations.rows[combination, pid], of_ghost]
+        entry = relevance.entries[tables.combinations.rows[combination, pid], ghost_class]
         inbox = network[pid * words : (pid + 1) * words]
         for word in range(words):
             rest = inbox[word]
             while rest:
-                place = word * WORD + lowest_bit(rest)
-                rest &= rest - np.uint64(1)
-                if is_needless(place, entry, closures, inbox):
-                    inbox[word] &= ~(np.uint64(1) << np.uint64(place % WORD))
+                place = word * WORD_BITS + lowest_bit(rest)
+                rest = without_lowest_bit(rest)
+                if is_irrelevant(place, entry, relevance, inbox):
+                    remove_bit(inbox, place)
 
 
 @inline
-def is_needless(place, entry, closures, inbox):
-    """Return whether the other messages in the inbox make a message irrelevant."""
-    if closures.kinds[entry, place] == UNKNOWN:
+def is_irrelevant(place, entry, relevance, inbox):
+    """Return whether a message is always irrelevant, or next to another message in the inbox."""
+    if relevance.groups[entry, place] == UNKNOWN:
         return False
-    if has_bit(closures.downs[closures.starts[entry]], place):
+    start = relevance.starts[entry]
+    if has_bit(relevance.irrelevant[start + ALWAYS_ROW], place):
         return True
     for word in range(inbox.size):
         rest = inbox[word]
         while rest:
-            other = word * WORD + lowest_bit(rest)
-            rest &= rest - np.uint64(1)
-            kind = closures.kinds[entry, other]
-            if other != place and kind != UNKNOWN and has_bit(closures.downs[closures.starts[entry] + 1 + kind], place):
+            other = word * WORD_BITS + lowest_bit(rest)
+            rest = without_lowest_bit(rest)
+            group = relevance.groups[entry, other]
+            if other == place or group == UNKNOWN:
+                continue
+            if has_bit(relevance.irrelevant[start + FIRST_GROUP_ROW + group], place):
                 return True
     return False
 
 
+@inline
+def keep(combination, successor, kept, output, scratch):
+    """Store `scratch.network` and `scratch.closure` as a new state, at the head of its combination's list."""
+    state = kept.counts[KEPT_COUNT]
+    kept.counts[KEPT_COUNT] += 1
+    intern_inboxes(scratch.network, kept, kept.networks[state])
+    intern_inboxes(scratch.closure, kept, kept.closures[state])
+    kept.combinations[state] = combination
+    kept.parents[state] = output.sources[successor]
+    kept.steps[state] = output.steps[successor]
+    kept.permutations[state] = output.permutations[successor]
+    kept.covered[state] = 0
+    kept.nexts[state] = kept.heads[combination // SHARDS]
+    kept.heads[combination // SHARDS] = state
+
+
 @kernel
-def number_inboxes(network, kept, numbers):
+def intern_inboxes(network, kept, numbers):
+    """Write the number of each inbox of a network to `numbers[pid]`, adding the new inboxes."""
     words = kept.inboxes.shape[1]
     for pid in range(numbers.size):
         inbox = network[pid * words : (pid + 1) * words]
-        numbers[pid] = put_row(kept.inboxes, kept.slots, kept.counts[2], inbox, hash_of(inbox, 0, words))
-        kept.counts[2] += numbers[pid] == kept.counts[2]
-
-
-@inline
-def keep(combination, row, kept, output, work):
-    """Add `work.network` and `work.closure` to the kept states of a combination."""
-    number = kept.counts[0]
-    kept.counts[0] += 1
-    number_inboxes(work.network, kept, kept.networks[number])
-    number_inboxes(work.closure, kept, kept.closures[number])
-    kept.combinations[number] = combination
-    kept.parents[number], kept.steps[number] = output.sources[row], output.steps[row]
-    kept.renamings[number], kept.covered[number] = output.renamings[row], 0
-    kept.nexts[number] = kept.heads[combination // SHARDS]
-    kept.heads[combination // SHARDS] = number
+        count = kept.counts[INBOX_COUNT]
+        numbers[pid] = intern_row(kept.inboxes, kept.inbox_slots, count, inbox, hash_row(inbox, words))
+        if numbers[pid] == count:
+            kept.counts[INBOX_COUNT] += 1

@@ -1,419 +1,311 @@
-"""Finds irrelevant messages, which the covering search can ignore: guesses them, and verifies the guess.
+"""Guesses which messages are irrelevant to each node, and verifies the guess.
 
-See "Guess and verify" in docs/design/exploration.md. The nodes that a process can reach also depend on the steps that
-the scenario still allows. Ghosts that may still allow the same notices form a *class*.
+A message is irrelevant if it has no effect in any node that its receiver can still reach; `relevance_kernels` has the
+exact rule. But these nodes are known only at the end of the search. So a *guess* takes them from the steps that the
+search has seen so far. It may miss steps, and so call too many messages irrelevant. After a round of the search,
+`Relevance.confirm` renews the guess, and tests whether all results of the old one still hold. "Guess and verify" in
+docs/design/exploration.md explains why that is safe.
+
+The reachable nodes also depend on the ghost: after the last crash that the scenario allows, the nodes behind a crash
+are out of reach. Ghosts that may still allow the same notices form a *class*. The results are computed on demand, as
+one *entry* for each node and class.
 """
 
-from collections.abc import Callable, Sequence
-from typing import Any, NoReturn
+from functools import partial
+from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.audit.determinism import MIN_CALLS, Repetition
 from raftproof.engine.covering import relevance_kernels as kernels
-from raftproof.engine.covering.kernels import Closures
-from raftproof.engine.monitor import Monitor
-from raftproof.engine.semantics import Semantics, execute_step, without_traceback
-from raftproof.engine.symmetry import Symmetry, inverse
-from raftproof.engine.tables.columns import Array, Column, ExactInterner, Interner, by_kind, questions, with_room
-from raftproof.engine.tables.kernels import AFTER, CLOSE, JUDGED, NOTICE, UNKNOWN
-from raftproof.engine.tables.row_kernels import WORD
-from raftproof.engine.tables.transitions import FORBIDDEN, Tables
-from raftproof.errors import ModelError
-from raftproof.model import Deliver, Envelope, NoticingScenario, Step, System, Value
-from raftproof.model.equality import is_identical
+from raftproof.engine.covering.bit_kernels import WORD_BITS
+from raftproof.engine.covering.effects import Effects
+from raftproof.engine.covering.relevance_kernels import (
+    ALWAYS_ROW,
+    FIRST_GROUP_ROW,
+    EffectArrays,
+    EntryScratch,
+    NodeGraph,
+    RelevanceArrays,
+)
+from raftproof.engine.tables.columns import Array, Column, with_room
+from raftproof.engine.tables.kernels import AFTER, FORBIDDEN_GHOST, HAS_OUTCOME, NO_NOTICE, NOTICE, UNKNOWN
+from raftproof.engine.tables.miss_kernels import MISS_CLOSURE
+from raftproof.engine.tables.misses import keys_by_kind, new_misses
+from raftproof.engine.tables.row_kernels import EMPTY, LOW_32
+from raftproof.engine.tables.search import Threads
+from raftproof.engine.tables.transitions import Tables
+from raftproof.model import NoticingScenario
+
+NEW_GHOSTS = 0
+"""The class of the ghosts that are newer than the guess. Every notice is possible for them."""
+
+ENTRIES_AT_ONCE = 2
+"""Entries that are computed in parallel. Each needs a table of all its messages and reachable nodes."""
+
+MAX_MISSES = 1 << 16
+"""Missing effects that are collected before they are computed."""
 
 
-class Effects:
-    """The effects of all messages in all nodes, each computed for one of the node's renamings.
+class GhostClasses(NamedTuple):
+    """The ghosts, grouped by the notices that the scenario may allow now or after further steps."""
 
-    `executed` counts the deliveries. For the audit, `probed_once` has those that were executed under only one renaming.
-    """
-
-    def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor, tables: Tables) -> None:
-        self._semantics, self._symmetry, self._monitor, self._tables = semantics, symmetry, monitor, tables
-        scenario = semantics.system.scenario
-        self._scenario = scenario if isinstance(scenario, NoticingScenario) else None
-        self._repetition = Repetition(semantics)
-        self._probes = symmetry.step_probes
-        self._table: Array = np.full((16, 16), UNKNOWN, np.int32)
-        self._least: list[int] = []
-        self._row_of: dict[int, int] = {}
-        self._rows, self._to_least, self._from_least = Column(), Column(), Column()
-        self._results: Interner[Value] = ExactInterner()
-        self._effects: list[int] = []  # by result
-        self._is_reply, self._notices = Column(dtype=np.bool_), Column()
-        self._word_starts, self._word_counts, self._words = Column(), Column(), Column()
-        self._word_numbers: Interner[Envelope] = ExactInterner()
-        self._renamed_words = Column(len(symmetry.permutations))
-        self._awaited: list[tuple[int, int]] = []
-        self.executed = 0
-        self.probed_once: list[tuple[int, Value, Deliver]] = []
-        self._new_effect(is_reply=False)
-
-    def arrays(self) -> kernels.Effects:
-        """Return the tables for compiled code; valid until the next effects are computed."""
-        tables = self._tables
-        for node in range(self._rows.count, len(tables.nodes)):
-            self._meet_node(node)
-        self._table = with_room(self._table, len(self._least), tables.most_places, fill=UNKNOWN)
-        return kernels.Effects(
-            self._table,
-            self._rows.array,
-            self._to_least.array,
-            self._from_least.array,
-            self._is_reply.array,
-            self._notices.array,
-            self._word_starts.array,
-            self._word_counts.array,
-            self._words.array,
-            self._renamed_words.array,
-            tables.places.array,
-            tables.renamed_messages.array,
-            tables.renamed_nodes.array,
-        )
-
-    def _meet_node(self, node: int) -> None:
-        """Assign a new node to the row of its least renaming."""
-        renamed = self._tables.renamed_nodes.array[node]
-        to_least = int(np.argmin(renamed))
-        least = int(renamed[to_least])
-        if least not in self._row_of:
-            self._row_of[least] = len(self._least)
-            self._least.append(least)
-        self._rows.append(self._row_of[least])
-        self._to_least.append(to_least)
-        self._from_least.append(self._symmetry.number_of[inverse(self._symmetry.permutations[to_least])])
-
-    def compute(self, asked: Array) -> None:
-        """Execute deliveries, given as row << 32 | message."""
-        for key in asked.tolist():
-            row, message = key >> 32, key & 0xFFFFFFFF
-            self._table[row, self._tables.places.array[message]] = self._effect(row, message)
-
-    def look_again(self) -> None:
-        """Forget effects that counted as relevant only because a witness was still missing."""
-        for row, place in self._awaited:
-            self._table[row, place] = UNKNOWN
-        self._awaited.clear()
-
-    def _effect(self, row: int, message: int) -> int:
-        """Return the number of an effect.
-
-        If a predicate or the scenario raises, the delivery counts as relevant: it will raise again if really made.
-        """
-        pid, before, input = self._delivery(row, message, 0)
-        step = self._execute(pid, before, input)
-        self.executed += 1
-        if self._probes:
-            self._verify(row, message, step, self._probes[(row + message) % len(self._probes)])
-        if len(self._probes) > 1 and self._semantics.system.audit and not isinstance(step, Exception):
-            self.probed_once.append((pid, before, input))
-        if step is None:
-            return kernels.NOTHING
-        if isinstance(step, Exception):
-            return self._new_effect(is_reply=False)
-        try:
-            is_remarkable = self._is_remarkable(row, message, step)
-            notice = self._scenario.notice(pid, before, input, step) if self._scenario else None
-        except MemoryError:
-            raise
-        except Exception:
-            is_remarkable = True
-        return self._new_effect(is_reply=False) if is_remarkable else self._number(pid, before, step, notice)
-
-    def _delivery(self, row: int, message: int, renaming: int) -> tuple[int, Value, Deliver]:
-        """Return a renamed delivery: receiver, its state and the message."""
-        tables = self._tables
-        pid, before = tables.nodes.values[tables.renamed_nodes.array[self._least[row], renaming]]
-        _, sender, content = tables.messages.values[tables.renamed_messages.array[message, renaming]]
-        return pid, before, Deliver(sender, content)
-
-    def _execute(self, pid: int, before: Value, input: Deliver) -> Step | Exception | None:
-        """Execute one delivery without caching it, because there are too many.
-
-        The delivery may be impossible in a real behaviour, so an unknown receiver counts as an exception too.
-        """
-        step = execute_step(self._semantics.system.processes[pid], before, input)
-        if not self._probes:
-            for _ in range(max(1, MIN_CALLS // (self.executed + 1))):
-                self._repetition.verify_result(pid, before, input, step)
-        try:
-            if isinstance(step, Step):
-                self._semantics.envelopes(pid, step.sends)
-        except ModelError as error:
-            return without_traceback(error)
-        return step
-
-    def _verify(self, row: int, message: int, step: Step | Exception | None, renaming: int) -> None:
-        """Raise ModelError unless the process does the same under one renaming, chosen in turn."""
-        pid, before, input = self._delivery(row, message, renaming)
-        renamed = self._execute(pid, before, input)
-        if isinstance(step, Exception) or isinstance(renamed, Exception):
-            is_same = isinstance(step, Exception) and isinstance(renamed, Exception)
-        elif step is not None and renamed is not None and does_nothing(renamed, before):
-            is_same = does_nothing(step, self._delivery(row, message, 0)[1])
-        else:
-            is_same = self._symmetry.is_renamed(step, self._symmetry.permutations[renaming], renamed)
-        if not is_same:
-            self._refuse(pid, before, input)
-
-    def _is_remarkable(self, row: int, message: int, step: Step) -> bool:
-        """Return whether the step, under any renaming, breaks a property or is a missing witness."""
-        _, before, input = self._delivery(row, message, 0)
-        is_broken, is_witness = self._monitor.remark_on_step(before, input, step)
-        for renaming in self._probes if self._monitor.steps_tell_names_apart else ():
-            pid, before, input = self._delivery(row, message, renaming)
-            renamed = self._execute(pid, before, input)
-            if not isinstance(renamed, Step):
-                self._refuse(pid, before, input)
-            breaks, witnesses = self._monitor.remark_on_step(before, input, renamed)
-            is_broken, is_witness = is_broken or breaks, is_witness or witnesses
-        if is_witness and not is_broken:
-            self._awaited.append((row, int(self._tables.places.array[message])))
-        return is_witness or is_broken
-
-    def _refuse(self, pid: int, before: Value, input: Deliver) -> NoReturn:
-        self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
-
-    def _number(self, pid: int, before: Value, step: Step, notice: Value | None) -> int:
-        """Return the number of an effect; identical state, sends and notice give the same number."""
-        stays = step.state is before or (step.state == before and is_identical(step.state, before))
-        sent = frozenset(self._semantics.envelopes(pid, step.sends))
-        if stays and notice is None and not sent:
-            return kernels.NOTHING
-        result = self._results.number((stays, None if stays else step.state, sent, notice))
-        if result == len(self._effects):
-            known = UNKNOWN if notice is None else self._tables.notices.known(notice)
-            self._effects.append(self._new_effect(stays and notice is None, known, sent))
-        return self._effects[result]
-
-    def _new_effect(self, is_reply: bool, notice: int = UNKNOWN, sent: frozenset[Envelope] = frozenset()) -> int:
-        words = []
-        for envelope in sent if is_reply else ():
-            if envelope not in self._word_numbers:
-                self._tables.number_orbit(self._word_numbers, self._renamed_words, envelope, self._symmetry.envelope)
-            words.append(self._word_numbers.number(envelope))
-        self._notices.append(notice)
-        self._word_starts.append(self._words.count)
-        self._word_counts.append(len(words))
-        for word in sorted(words):
-            self._words.append(word)
-        return self._is_reply.append(is_reply)
+    of_ghost: Array
+    """[ghost] -> class, never NEW_GHOSTS."""
+    is_possible: Array
+    """bool[class, notice]."""
 
 
-def does_nothing(step: Step, before: Value) -> bool:
-    return not step.sends and step.state == before
+class EntryTask(NamedTuple):
+    """The input for computing one entry."""
+
+    node: int
+    ghost_class: int
+    reached: Array
+    """The nodes that are reachable from `node`, starting with itself."""
 
 
-Each = Callable[[Sequence[int], Callable[[int], Any]], list[Any]]
-"""Runs a task for each number, on all threads."""
+class Entry(NamedTuple):
+    """The results for one node and class of ghosts, as in `RelevanceArrays`."""
 
-MOST_QUESTIONS = 1 << 16
+    groups: Array
+    irrelevant: Array
 
 
 class Relevance:
-    """The current guess and the irrelevant messages that follow from it.
+    """The current guess. Owns the `RelevanceArrays` that follow from it, and resolves MISS_CLOSURE."""
 
-    `words` is the number of words per process in a network.
-    """
+    _entries: Array
 
-    def __init__(self, system: System, tables: Tables, effects: Effects, each: Each) -> None:
-        scenario = system.scenario
+    def __init__(self, tables: Tables, effects: Effects, threads: Threads) -> None:
+        scenario = tables.semantics.system.scenario
+        # A plain scenario may react to any step, so no delivery can be known to have no effect.
         self.is_used = scenario is None or isinstance(scenario, NoticingScenario)
-        self._processes = len(system.processes)
-        self._tables, self._effects, self._each = tables, effects, each
-        tables.answers[CLOSE] = self._answer
-        self._seen = (-1, -1)
-        self._words = 1
-        self.refresh(1)
+        self._tables = tables
+        self._effects = effects
+        self._threads = threads
+        self._words = 1  # of an inbox
+        tables.resolvers[MISS_CLOSURE] = self._resolve_entries
+        self.renew()
 
-    def is_stale(self) -> bool:
-        """Return whether the search has seen new steps since the last `refresh`."""
-        return self.is_used and self._seen != (self._tables.steps_that_move, self._tables.ghosts_that_change)
-
-    def refresh(self, words: int) -> None:
-        """Renew the guess from all steps seen so far."""
-        tables = self._tables
-        self._seen = (tables.steps_that_move, tables.ghosts_that_change)
-        self._words = words
-        self._effects.look_again()
-        receivers = tables.receivers.array[: len(tables.messages)]
-        self._messages = [np.flatnonzero(receivers == pid).astype(np.int32) for pid in range(self._processes)]
-        possible, classes = possible_notices(tables) if self.is_used else (np.ones((1, 0), np.bool_), np.zeros(0, int))
-        limited = np.flatnonzero(~possible.all(axis=0))
-        renamed_notices = tables.renamed_notices(limited)
-        self._is_shared = bool((renamed_notices[limited] == limited[:, np.newaxis]).all())
-        self._graph = graph_of(tables, possible, renamed_notices) if self.is_used else None
-        self._classes = classes
-        self._ghost_classes = Column()
-        self._ghost_classes.reserve(len(classes))
-        self._ghost_classes.array[: len(classes)] = classes
-        self._entries: Array = np.full((16, len(possible)), UNKNOWN, np.int32)
-        self._kinds = Column(words * WORD, fill=UNKNOWN)
-        self._starts = Column(dtype=np.int64)
-        self._downs = Column(words, dtype=np.uint64)
-
-    def settle(self) -> bool:
-        """Renew the guess; return whether every message ignored so far is still irrelevant."""
-        before = self._kinds.array, self._downs.array, self._starts.array, self._ghost_classes.array
-        nodes, classes = np.nonzero(self._entries != UNKNOWN)
-        entries = self._entries[nodes, classes]
-        if not len(entries):
-            self.refresh(self._words)
-            return True
-        known = len(self._classes)
-        self.refresh(self._words)
-        successors = [np.unique(self._classes[:known][before[3][:known] == old]) for old in range(classes.max() + 1)]
-        if any(len(successors[old]) > 1 for old in classes if old):
-            return False
-        new = np.array([int(successors[old][0]) if old else 0 for old in range(len(successors))])[classes]
-        self._answer((nodes.astype(np.int64) << 32) | new)
-        now = self._entries[nodes, new]
-        return all(self._still_follows(before, old, entry) for old, entry in zip(entries, now, strict=True))
-
-    def _still_follows(self, before: tuple[Array, Array, Array, Array], old: int, entry: int) -> bool:
-        """Return whether an entry's irrelevant messages are all still irrelevant."""
-        kinds, downs, starts, _ = before
-        places = np.flatnonzero(kinds[old] != UNKNOWN)
-        was = downs[starts[old] + np.append(1 + kinds[old, places], 0)]
-        now = self._downs.array[self._starts.array[entry] + np.append(1 + self._kinds.array[entry, places], 0)]
-        return not (was & ~now).any()
+    def arrays(self) -> RelevanceArrays:
+        """Return the arrays for kernels; valid until the next miss is resolved."""
+        self._make_room()
+        return RelevanceArrays(
+            ghost_classes=self._ghost_classes.array,
+            entries=self._entries,
+            groups=self._groups.array,
+            starts=self._starts.array,
+            irrelevant=self._irrelevant.array,
+            is_used=self.is_used,
+        )
 
     def widen(self, words: int) -> None:
-        self._kinds.widen(words * WORD)
-        self._downs.widen(words)
+        """Give each inbox more words."""
+        self._groups.widen(words * WORD_BITS)
+        self._irrelevant.widen(words)
         self._words = words
 
-    def arrays(self) -> Closures:
-        """Return the irrelevant messages for compiled code.
-
-        Ghosts that were seen later belong to class 0, for which every notice is possible.
-        """
+    def _make_room(self) -> None:
         self._ghost_classes.reserve(len(self._tables.ghosts))
         self._entries = with_room(self._entries, len(self._tables.nodes), fill=UNKNOWN)
-        starts, downs = self._starts.array, self._downs.array
-        return Closures(self._ghost_classes.array, self._entries, self._kinds.array, starts, downs, self.is_used)
 
-    def _answer(self, keys: Array) -> None:
-        """Compute entries, given as node << 32 | class of ghosts.
+    # Guessing and verifying
 
-        The entry of a node is computed for its least renaming and then renamed, unless the scenario treats processes
-        differently by name.
-        """
-        self.arrays()
+    def is_stale(self) -> bool:
+        """Return whether the search has seen a new change of a node or ghost since the guess."""
+        return self.is_used and self._changes_seen != (self._tables.state_changes, self._tables.ghost_changes)
+
+    def renew(self) -> None:
+        """Make a new guess from all steps seen so far, and forget all entries."""
+        tables = self._tables
+        self._changes_seen = (tables.state_changes, tables.ghost_changes)
+        self._effects.forget_witnesses()
+        receivers = tables.receivers.array[: len(tables.messages)]
+        pids = range(len(tables.semantics.system.processes))
+        self._messages_by_pid = [np.flatnonzero(receivers == pid).astype(np.int32) for pid in pids]
+
+        if self.is_used:
+            classes = classify_ghosts(tables)
+        else:
+            classes = GhostClasses(of_ghost=np.zeros(0, int), is_possible=np.ones((1, 0), np.bool_))
+        limited = np.flatnonzero(~classes.is_possible.all(axis=0))  # the notices that some class rules out
+        permuted_notices = tables.permuted_notices(limited)
+        # If the limits name no process, the permutations of a node can share the work for their entries.
+        self._limits_are_symmetric = bool((permuted_notices[limited] == limited[:, np.newaxis]).all())
+        self._graph = node_graph(tables, classes.is_possible, permuted_notices) if self.is_used else None
+
+        self._ghost_classes = Column(fill=NEW_GHOSTS)
+        self._ghost_classes.extend(classes.of_ghost)
+        self._entries = np.full((16, len(classes.is_possible)), UNKNOWN, np.int32)
+        self._groups = Column(self._words * WORD_BITS, fill=UNKNOWN)
+        self._starts = Column(dtype=np.int64)
+        self._irrelevant = Column(self._words, dtype=np.uint64)
+
+    def confirm(self) -> bool:
+        """Renew the guess; return whether every message that the old one called irrelevant still is."""
+        old = self.arrays()
+        old_ghost_count = self._ghost_classes.count
+        self.renew()
+        nodes, old_classes = np.nonzero(old.entries != UNKNOWN)
+        if not len(nodes):
+            return True
+        # The new guess numbers its classes anew. An old entry can be compared only if its class was not split.
+        new_class_of = np.full(old_classes.max() + 1, NEW_GHOSTS)
+        for old_class in set(old_classes.tolist()) - {NEW_GHOSTS}:
+            members = np.flatnonzero(old.ghost_classes[:old_ghost_count] == old_class)
+            parts = np.unique(self._ghost_classes.array[members])
+            if len(parts) > 1:
+                return False
+            new_class_of[old_class] = parts[0]
+        new_classes = new_class_of[old_classes]
+        self._resolve_entries((nodes.astype(np.int64) << 32) | new_classes)
+        new = self.arrays()
+        pairs = zip(old.entries[nodes, old_classes], new.entries[nodes, new_classes], strict=True)
+        return all(is_still_irrelevant(old, old_entry, new, new_entry) for old_entry, new_entry in pairs)
+
+    # Computing entries
+
+    def _resolve_entries(self, keys: Array) -> None:
+        """Compute entries, given as `(node << 32) | class`; if possible by permuting that of the least node."""
+        self._make_room()
         effects = self._effects.arrays()
-        nodes, classes = keys >> 32, keys & 0xFFFFFFFF
-        least = effects.renamed_nodes[nodes, effects.to_least[nodes]] if self._is_shared else nodes
-        self._work_out(np.unique((least.astype(np.int64) << 32) | classes))
-        for node, of_ghost, original in zip(nodes, classes, least, strict=True):
-            if self._entries[node, of_ghost] == UNKNOWN:
-                self._rename(int(self._entries[original, of_ghost]), int(original), int(node), int(of_ghost))
+        nodes = keys >> 32
+        classes = keys & LOW_32
+        originals = effects.permuted_nodes[nodes, effects.to_least[nodes]] if self._limits_are_symmetric else nodes
+        self._compute_entries(np.unique((originals.astype(np.int64) << 32) | classes))
+        for node, ghost_class, original in zip(nodes.tolist(), classes.tolist(), originals.tolist(), strict=True):
+            if self._entries[node, ghost_class] == UNKNOWN:
+                self._store(node, ghost_class, self._permuted_entry(original, node, ghost_class))
 
-    def _work_out(self, keys: Array) -> None:
-        """Compute entries, a few at a time."""
-        keys = keys[self._entries[keys >> 32, keys & 0xFFFFFFFF] == UNKNOWN]
-        scratch = np.zeros(len(self._tables.nodes), np.bool_), np.zeros(len(self._tables.nodes), np.int32)
-        for first in range(0, len(keys), 2):
-            chosen = [(key >> 32, np.int64(key & 0xFFFFFFFF)) for key in keys[first : first + 2].tolist()]
-            reached = [self._reached_from(node, of_ghost, *scratch) for node, of_ghost in chosen]
-            effects = self._effects.arrays()
-            entries: dict[int, tuple[Array, Array]] = {}
-
-            def compute(number: int) -> None:
-                entries[number] = self._entry(*chosen[number], reached[number], effects)  # noqa: B023 (runs at once)
-
-            self._each(range(len(chosen)), compute)
-            for number, (node, of_ghost) in enumerate(chosen):
-                self._add(node, int(of_ghost), *entries[number])
+    def _compute_entries(self, keys: Array) -> None:
+        keys = keys[self._entries[keys >> 32, keys & LOW_32] == UNKNOWN]
+        is_reached = np.zeros(len(self._tables.nodes), np.bool_)
+        reached = np.zeros(len(self._tables.nodes), np.int32)
+        for first in range(0, len(keys), ENTRIES_AT_ONCE):
+            # Effects call the model, so they are computed on this thread. Only the kernels run in parallel.
+            tasks = []
+            for key in keys[first : first + ENTRIES_AT_ONCE].tolist():
+                node = key >> 32
+                ghost_class = key & LOW_32
+                count = kernels.find_reachable(node, ghost_class, self._graph, is_reached, reached)
+                task = EntryTask(node, ghost_class, reached[:count].copy())
+                self._compute_effects(task)
+                tasks.append(task)
+            entries = self._threads.map(partial(self._new_entry, self._effects.arrays()), tasks)
+            for task, entry in zip(tasks, entries, strict=True):
+                self._store(task.node, task.ghost_class, entry)
 
     def _messages_to(self, node: int) -> Array:
-        return self._messages[self._tables.nodes.values[node][0]]
+        """Return the messages to a node's process that were known at the guess."""
+        pid, _ = self._tables.nodes.values[node]
+        return self._messages_by_pid[pid]
 
-    def _reached_from(self, node: int, of_ghost: np.int64, is_reached: Array, reached: Array) -> Array:
-        """Return all nodes that are reachable from a node, after computing the effects of messages in them."""
-        count = kernels.reach(node, of_ghost, self._graph, is_reached, reached)
-        nodes, asked = reached[:count].copy(), questions(MOST_QUESTIONS, 0)
-        while not kernels.ask_effects(nodes, self._messages_to(node), self._effects.arrays(), asked):
-            for _, about in by_kind([asked]):
-                self._effects.compute(about)
-            asked.counts[:] = 0
-        return nodes
+    def _compute_effects(self, task: EntryTask) -> None:
+        misses = new_misses(MAX_MISSES, max_deferred=0)
+        while not kernels.require_effects(task.reached, self._messages_to(task.node), self._effects.arrays(), misses):
+            for keys in keys_by_kind([misses]).values():
+                self._effects.compute(keys)
+            misses.counts[:] = 0
 
-    def _entry(self, node: int, of_ghost: np.int64, reached: Array, effects: kernels.Effects) -> tuple[Array, Array]:
-        messages = self._messages_to(node)
-        scratch = kernels.Scratch(
-            np.zeros((len(messages) + 1, len(reached) + 1), np.int32),
-            np.full(2 * len(messages) + 8, UNKNOWN, np.int32),
-            np.zeros(len(reached) + 1, np.int32),
-            np.full(self._words * WORD, UNKNOWN, np.int32),
-            np.zeros((len(messages) + 2, self._words), np.uint64),
+    def _new_entry(self, effects: EffectArrays, task: EntryTask) -> Entry:
+        messages = self._messages_to(task.node)
+        max_groups = len(messages) + 1
+        columns = len(task.reached) + 1
+        scratch = EntryScratch(
+            rows=np.zeros((max_groups, columns), np.int32),
+            slots=np.full(2 * len(messages) + 8, EMPTY, np.int32),
+            row=np.zeros(columns, np.int32),
+            groups=np.full(self._words * WORD_BITS, UNKNOWN, np.int32),
+            irrelevant=np.zeros((FIRST_GROUP_ROW + max_groups, self._words), np.uint64),
         )
-        found = kernels.classify(reached, messages, of_ghost, effects, self._graph, scratch)
-        kernels.compare_kinds(reached, found, messages, effects, scratch)
-        return scratch.kinds, scratch.downs[: found + 1].copy()
+        group_count = kernels.group_messages(task.reached, messages, task.ghost_class, effects, self._graph, scratch)
+        kernels.compare_groups(task.reached, group_count, messages, effects, scratch)
+        return Entry(scratch.groups, scratch.irrelevant[: FIRST_GROUP_ROW + group_count])
 
-    def _rename(self, entry: int, original: int, node: int, of_ghost: int) -> None:
+    def _permuted_entry(self, least: int, node: int, ghost_class: int) -> Entry:
+        """Return the entry of a node: that of its least permutation, with each message moved to its new place."""
         effects = self._effects.arrays()
-        messages = self._messages_to(original)
-        places = effects.places[messages]
-        renamed = effects.places[effects.renamed_messages[messages, effects.from_least[node]]]
-        kinds = np.full(self._words * WORD, UNKNOWN, np.int32)
-        kinds[renamed] = self._kinds.array[entry, places]
-        rows = 2 + int(kinds.max(initial=UNKNOWN))
-        downs = self._downs.array[self._starts.array[entry] : self._starts.array[entry] + rows]
-        bits = np.unpackbits(downs.view(np.uint8), axis=1, bitorder="little")
-        bits_renamed = np.zeros_like(bits)
-        bits_renamed[:, renamed] = bits[:, places]
-        self._add(node, of_ghost, kinds, np.packbits(bits_renamed, axis=1, bitorder="little").view(np.uint64))
+        entry = self._entries[least, ghost_class]
+        messages = self._messages_to(least)
+        old_places = effects.places[messages]
+        new_places = effects.places[effects.permuted_messages[messages, effects.from_least[node]]]
 
-    def _add(self, node: int, of_ghost: int, kinds: Array, downs: Array) -> None:
-        self._kinds.append(kinds)
-        self._entries[node, of_ghost] = self._starts.append(self._downs.count)
-        self._downs.count += len(downs)
-        self._downs.reserve(self._downs.count)
-        self._downs.array[self._downs.count - len(downs) : self._downs.count] = downs
+        groups = np.full(self._words * WORD_BITS, UNKNOWN, np.int32)
+        groups[new_places] = self._groups.array[entry, old_places]
+        group_count = int(groups.max(initial=UNKNOWN)) + 1
+
+        start = self._starts.array[entry]
+        rows = self._irrelevant.array[start : start + FIRST_GROUP_ROW + group_count]
+        old_bits = np.unpackbits(rows.view(np.uint8), axis=1, bitorder="little")
+        new_bits = np.zeros_like(old_bits)
+        new_bits[:, new_places] = old_bits[:, old_places]
+        return Entry(groups, np.packbits(new_bits, axis=1, bitorder="little").view(np.uint64))
+
+    def _store(self, node: int, ghost_class: int, entry: Entry) -> None:
+        self._entries[node, ghost_class] = self._groups.append(entry.groups)
+        self._starts.append(self._irrelevant.count)
+        self._irrelevant.extend(entry.irrelevant)
 
 
-def possible_notices(tables: Tables) -> tuple[Array, Array]:
-    """Return the notices that each class of ghosts may still allow, and each ghost's class.
+def is_still_irrelevant(old: RelevanceArrays, old_entry: int, new: RelevanceArrays, new_entry: int) -> bool:
+    """Return whether the new entry calls irrelevant all that the old one does: always, and next to each message."""
+    places = np.flatnonzero(old.groups[old_entry] != UNKNOWN)
 
-    A ghost may still allow every notice that some later ghost allows. Class 0 is for unknown ghosts.
-    """
-    is_entry = tables.ghost_after.keys >= 0
-    keys, after = tables.ghost_after.keys[is_entry], tables.ghost_after.values[is_entry]
-    limited = np.unique(keys[after == FORBIDDEN] & 0xFFFFFFFF).tolist()
-    changes, renamed = after != FORBIDDEN, tables.renamed_ghosts.array
-    sources, targets = (renamed[ghosts].T.reshape(-1) for ghosts in (keys[changes] >> 32, after[changes]))
-    allowed = np.array([[tables.allows(ghost, n) for n in limited] for ghost in range(len(tables.ghosts))], np.bool_)
-    allowed = allowed.reshape(len(tables.ghosts), len(limited))
-    while len(limited):
-        before = allowed.copy()
-        np.logical_or.at(allowed, sources, before[targets])
-        if (allowed == before).all():
+    def irrelevant_sets(arrays: RelevanceArrays, entry: int) -> Array:
+        rows = np.append(FIRST_GROUP_ROW + arrays.groups[entry, places], ALWAYS_ROW)
+        sets: Array = arrays.irrelevant[arrays.starts[entry] + rows]
+        return sets
+
+    return not (irrelevant_sets(old, old_entry) & ~irrelevant_sets(new, new_entry)).any()
+
+
+def classify_ghosts(tables: Tables) -> GhostClasses:
+    """Group the known ghosts. A notice is possible for a ghost if it, or any ghost after it, allows the notice."""
+    keys, next_ghosts = tables.next_ghosts.entries()
+    is_forbidden = next_ghosts == FORBIDDEN_GHOST
+    limited = np.unique(keys[is_forbidden] & LOW_32).tolist()  # all other notices are possible for every ghost
+    possible = np.zeros((len(tables.ghosts), len(limited)), np.bool_)
+    for ghost in range(len(tables.ghosts)):
+        possible[ghost] = [tables.allows(ghost, notice) for notice in limited]
+
+    # Spread the notices backwards along the steps between ghosts, under every permutation, up to a fixed point.
+    sources = tables.permuted_ghosts.array[keys[~is_forbidden] >> 32].reshape(-1)
+    targets = tables.permuted_ghosts.array[next_ghosts[~is_forbidden]].reshape(-1)
+    while limited:
+        before = possible.copy()
+        np.logical_or.at(possible, sources, before[targets])
+        if (possible == before).all():
             break
-    rows, classes = np.unique(allowed, axis=0, return_inverse=True)
-    possible = np.ones((1 + len(rows), len(tables.notices)), np.bool_)
-    possible[1:, limited] = rows
-    return possible, 1 + classes.reshape(-1)
+
+    distinct_rows, row_of_ghost = np.unique(possible, axis=0, return_inverse=True)
+    first_class = NEW_GHOSTS + 1
+    is_possible = np.ones((first_class + len(distinct_rows), len(tables.notices)), np.bool_)
+    is_possible[first_class:, limited] = distinct_rows
+    return GhostClasses(first_class + row_of_ghost.reshape(-1), is_possible)
 
 
-def graph_of(tables: Tables, possible: Array, renamed_notices: Array) -> kernels.Graph:
-    """Return the steps between nodes that were taken, under every renaming."""
-    count = tables.befores.count
-    steps, befores = tables.step_rows.array[:count], tables.befores.array[:count]
-    chosen = (steps[:, JUDGED] != 0) & (steps[:, AFTER] != befores)
-    steps, befores = steps[chosen], befores[chosen]
-    # The last row is for steps without a notice, which have the notice -1.
-    notices = np.append(renamed_notices, np.full((1, renamed_notices.shape[1]), UNKNOWN, np.int32), axis=0)
-    names = tables.renamed_nodes.array
-    columns = names[befores], names[steps[:, AFTER]], notices[steps[:, NOTICE]]
-    edges = np.unique(np.stack(columns, axis=-1).reshape(-1, 3), axis=0)
-    starts = np.searchsorted(edges[:, 0], np.arange(len(tables.nodes) + 1)).astype(np.int64)
-    return kernels.Graph(
-        starts,
-        np.ascontiguousarray(edges[:, 1]),
-        np.ascontiguousarray(edges[:, 2]),
-        np.ascontiguousarray(possible),
-        renamed_notices,
+def node_graph(tables: Tables, is_possible: Array, permuted_notices: Array) -> NodeGraph:
+    """Return the steps that the search has taken from one node to another, under every permutation."""
+    steps = tables.step_rows.array[: tables.step_rows.count]
+    befores = tables.befores.array[: tables.step_rows.count]
+    changes_node = (steps[:, HAS_OUTCOME] != 0) & (steps[:, AFTER] != befores)
+    steps = steps[changes_node]
+    befores = befores[changes_node]
+
+    # Each of these three is indexed by step and permutation.
+    sources = tables.permuted_nodes.array[befores]
+    targets = tables.permuted_nodes.array[steps[:, AFTER]]
+    notices = np.full(sources.shape, NO_NOTICE, np.int32)
+    has_notice = steps[:, NOTICE] != NO_NOTICE
+    notices[has_notice] = permuted_notices[steps[has_notice, NOTICE]]
+
+    edges = np.stack([sources, targets, notices], axis=-1).reshape(-1, 3)
+    edge_sources, edge_targets, edge_notices = np.unique(edges, axis=0).T  # sorted by source
+    return NodeGraph(
+        starts=np.searchsorted(edge_sources, np.arange(len(tables.nodes) + 1)).astype(np.int64),
+        # numba would compile the kernels once more for arrays with another layout.
+        targets=np.ascontiguousarray(edge_targets),
+        notices=np.ascontiguousarray(edge_notices),
+        is_possible=np.ascontiguousarray(is_possible),
+        permuted_notices=permuted_notices,
     )

@@ -1,9 +1,23 @@
-"""The covering search: keeps only states with maximal networks; see docs/design/exploration.md.
+"""The covering search: for each combination, it keeps only the states with maximal networks.
 
-Such systems are called well-structured (Abdulla et al., "General decidability theorems for infinite-state systems",
-LICS 1996). Batches and shards do not depend on the number of threads, so results do not either.
+A duplicating network never removes a message, so a state with more messages can do all that one with fewer can. Of
+these three states with the same combination, the first is *covered* by the second, and is dropped:
+
+    {vote}      {vote, append}      {vote, reject}
+
+The search still reaches every combination, and no property reads the network. So the verdicts are those of a full
+search. Such systems are called well-structured (Abdulla et al., "General decidability theorems for infinite-state
+systems", LICS 1996).
+
+Far more states are covered if messages that no longer matter do not count. Which these are is a guess (`relevance`), so
+the search runs in *rounds*. Each round starts from the initial state, and goes level by level. The search ends with the
+first round whose guess is confirmed. A violation is real in any round.
+
+`kernels` has the stages of one successor, `tables.search` the work on one batch, and docs/design/exploration.md the
+argument for safety.
 """
 
+import math
 from collections.abc import Callable, Iterator, Sequence
 from itertools import count
 from typing import NamedTuple
@@ -13,160 +27,92 @@ import numpy as np
 from raftproof.budget import LimitError
 from raftproof.engine.counterexamples import saturate
 from raftproof.engine.covering import kernels
-from raftproof.engine.covering.kernels import SHARDS
-from raftproof.engine.covering.relevance import Effects, Relevance
+from raftproof.engine.covering.antichains import Antichains, Origin
+from raftproof.engine.covering.bit_kernels import WORD_BITS
+from raftproof.engine.covering.effects import Effects
+from raftproof.engine.covering.kernels import (
+    NO_STATE,
+    SHARDS,
+    STATE_BITS,
+    STATE_MASK,
+    CoveringSuccessors,
+    CoveringTables,
+    MessageBits,
+)
+from raftproof.engine.covering.relevance import Relevance
 from raftproof.engine.result import Event
 from raftproof.engine.symmetry import Permutation, compose, inverse
-from raftproof.engine.tables.columns import Array, Column, questions, resized, waiting, with_room
-from raftproof.engine.tables.kernels import CacheMisses
-from raftproof.engine.tables.row_kernels import EMPTY, WORD, fill_slots
+from raftproof.engine.tables.columns import Array, Column, resized
+from raftproof.engine.tables.kernels import SUCCESSOR_COUNT, UNKNOWN
+from raftproof.engine.tables.miss_kernels import CacheMisses
+from raftproof.engine.tables.misses import deferred_items, new_misses
 from raftproof.engine.tables.search import CHUNKS, Chunk, CompiledSearch
-from raftproof.engine.tables.transitions import BrokenStepError
+from raftproof.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.errors import UsageError
 from raftproof.model import Network, Property, System, Value
 
-CHUNK = 512
-"""States per chunk."""
+STATES_PER_BATCH = 2048
 
 FIRST_GUESS_AT = 256
-GUESS_AGAIN = 4
-"""Guess relevance first at this many kept states, then at every growth by this factor."""
+"""In the first round, the guess is renewed at this many kept states..."""
 
-MAX_QUICK_ATTEMPTS, MAX_ATTEMPTS = 100, 10_000
-"""Rounds of questions about one batch, after which the limits are checked, and after which the search gives up."""
+GUESS_AGAIN_FACTOR = 4
+"""...and then whenever their number has grown by this factor."""
 
-NOWHERE = -1
+MAX_QUICK_ATTEMPTS = 100
+"""Attempts to absorb one batch, after which each further attempt checks the limits."""
 
-GROWTH = 1.5
-
-
-class Place(NamedTuple):
-    """A state found by the search: its combination, and the parent (shard << 40 | state), step and renaming."""
-
-    combination: int
-    parent: int
-    step: int
-    renaming: int
+MAX_ATTEMPTS = 10_000
+"""Attempts to absorb one batch, after which a search without `max_states` gives up."""
 
 
-class Antichains:
-    """The uncovered states of each combination in one shard.
+class Frontier(NamedTuple):
+    """The states of one level, in the order of their expansion, as two arrays of equal length."""
 
-    A network has `words` words per process. `afford` is called with the number of bytes before arrays grow.
-    """
-
-    def __init__(self, processes: int, words: int, afford: Callable[[int], None]) -> None:
-        self._processes, self._afford = processes, afford
-        self._heads: Array = np.full(64, kernels.NOBODY, np.int32)
-        self._counts = np.zeros(3, np.int64)
-        self._told = 0
-        self.columns = {
-            name: np.zeros(64, dtype)
-            for name, dtype in (
-                ("nexts", np.int32),
-                ("combinations", np.int32),
-                ("parents", np.int64),
-                ("steps", np.int32),
-                ("renamings", np.int32),
-                ("covered", np.uint8),
-            )
-        }
-        self.columns |= {name: np.zeros((64, processes), np.int32) for name in ("networks", "closures")}
-        self._inboxes: Array = np.zeros((64, words), np.uint64)
-        self._slots: Array = np.full(128, EMPTY, np.int32)
-        self._work = scratch(processes, words)
-
-    def __len__(self) -> int:
-        """Number of states ever kept."""
-        return int(self._counts[0])
-
-    @property
-    def uncovered(self) -> int:
-        return int(self._counts[0] - self._counts[1])
-
-    def arrays(self) -> kernels.Kept:
-        return kernels.Kept(
-            heads=self._heads, counts=self._counts, inboxes=self._inboxes, slots=self._slots, **self.columns
-        )
-
-    def since(self, first: int) -> tuple[Array, Array]:
-        """Return the uncovered states from `first` on, and their numbers of messages in flight."""
-        states = first + np.flatnonzero(self.columns["covered"][first : len(self)] == 0)
-        sizes = np.bitwise_count(self._inboxes[: self._counts[2]]).sum(axis=1)
-        return states, sizes[self.columns["closures"][states]].sum(axis=1)
-
-    def is_covered(self, states: Array) -> Array:
-        covered: Array = self.columns["covered"][states] != 0
-        return covered
-
-    def new_combinations(self) -> Array:
-        """Return the combinations of all states kept since the last call."""
-        combinations: Array = self.columns["combinations"][self._told : len(self)].copy()
-        self._told = len(self)
-        return combinations
-
-    def place(self, state: int) -> Place:
-        return Place(*(int(self.columns[name][state]) for name in ("combinations", "parents", "steps", "renamings")))
-
-    def absorb(self, todo: Array, output: kernels.Output, model: kernels.Model, asked: CacheMisses) -> None:
-        """Keep the uncovered rows of an output; rows with missing answers wait in `asked`."""
-        combinations = 1 + model.combinations.ties.size // kernels.SHARDS
-        self._heads = with_room(self._heads, combinations, fill=kernels.NOBODY)
-        done = 0
-        while done < len(todo):
-            done = kernels.absorb(self.arrays(), todo, done, output, model, self._work, asked)
-            if done < len(todo):
-                self._grow()
-
-    def _grow(self) -> None:
-        if len(self) < len(self.columns["steps"]):
-            self._resize_inboxes(int(len(self._inboxes) * GROWTH), self._inboxes.shape[1])
-            return
-        self._afford(int(sum(column.nbytes for column in self.columns.values()) * (GROWTH - 1)))
-        for column in self.columns.values():
-            column.resize((int(len(column) * GROWTH), *column.shape[1:]), refcheck=False)
-
-    def _resize_inboxes(self, rows: int, words: int) -> None:
-        self._afford(rows * words * self._inboxes.itemsize)
-        self._inboxes, self._slots = resized(self._inboxes, (rows, words)), np.full(2 * rows, EMPTY, np.int32)
-        fill_slots(self._inboxes, self._slots, int(self._counts[2]))
-
-    def widen(self, words: int) -> None:
-        self._resize_inboxes(len(self._inboxes), words)
-        self._work = scratch(self._processes, words)
+    shards: Array
+    states: Array
 
 
-def widened(networks: Array, processes: int, words: int) -> Array:
-    rows = len(networks)
-    wide = resized(networks.reshape(rows, processes, -1), (rows, processes, words))
-    return wide.reshape(rows, -1)
+class Pending(NamedTuple):
+    """Successors in one buffer that one shard has yet to absorb."""
+
+    shard: int
+    output: int
+    """The position of the buffer in `_outputs`. Widening replaces the buffers, so this is not the buffer itself."""
+    successors: Array
 
 
-def scratch(processes: int, words: int) -> kernels.Work:
-    network, closure, renamed = (np.zeros(processes * words, np.uint64) for _ in range(3))
-    return kernels.Work(network, closure, renamed, np.zeros(processes + 1, np.int32))
-
-
-class CoveringSearch(CompiledSearch):
-    """One covering search. Read the results from its fields after `run`."""
+class CoveringSearch(CompiledSearch[CoveringSuccessors]):
+    """The `Engine` of the mode "covering"."""
 
     mode = "covering"
+
+    all_states = None
+    """The number of states including permutations; unknown in this search."""
 
     def _prepare(self, system: System) -> None:
         refuse_unless_valid(system, self.monitor.properties, "covering")
         self.rounds = 0
-        self._effects = Effects(self.semantics, self.symmetry, self.monitor, self.tables)
-        self._relevance = Relevance(system, self.tables, self._effects, self._threads.each)
-        self._is_judged = Column(dtype=np.bool_)
-        self._words = 1
-        self._new_round()
+        self._effects = Effects(self.tables)
+        self._relevance = Relevance(self.tables, self._effects, self._threads)
+        self._is_evaluated = Column(dtype=np.bool_)  # [combination] -> whether the properties have seen it
+        self._words = 1  # of an inbox
+        self._forget_states()
 
-    all_states = None
-    """The number of states including renamings; unknown in this search."""
+    def _forget_states(self) -> None:
+        """Prepare a new round. The tables stay, so the model is not called again for the same arguments."""
+        self._shards = [Antichains(self._processes, self._words, self.budget.afford) for _ in range(SHARDS)]
+        self._outputs = [self._new_output(4 * STATES_PER_BATCH) for _ in range(CHUNKS)]
+        self._level_starts = [0] * SHARDS  # by shard: its first state of the level that is being found
+        self.transitions = 0
+        self.depth = 0
+        self.stuck = 0
+
+    # Results
 
     @property
     def states(self) -> int:
-        return sum(shard.uncovered for shard in self._shards)
+        return sum(shard.uncovered_count for shard in self._shards)
 
     @property
     def local_transitions(self) -> int:
@@ -175,7 +121,7 @@ class CoveringSearch(CompiledSearch):
 
     @property
     def local_states(self) -> int:
-        """Number of distinct process states; with symmetry, including renamings."""
+        """Number of distinct process states; with symmetry, including permutations."""
         return len({state for _, state in self.tables.nodes.values})
 
     @property
@@ -186,84 +132,91 @@ class CoveringSearch(CompiledSearch):
         """Yield the process states and ghost of each combination; with symmetry, one per orbit."""
         return map(self.tables.combination, self.combinations.rows)
 
+    # Rounds and levels
+
     def _search(self) -> None:
         while not (self.visited_all or self.limit or self.counterexample):
             self._explore_round()
 
-    # One round
-
-    def _new_round(self) -> None:
-        self._shards = [Antichains(self._processes, self._words, self.budget.afford) for _ in range(SHARDS)]
-        self._outputs = [self._new_output(CHUNK * 16) for _ in range(CHUNKS)]
-        self._level = [0] * SHARDS
-        self.transitions = self.depth = self.stuck = 0
-
     def _explore_round(self) -> None:
-        """Explore everything once; in the first round, renew the guess as the search grows."""
-        self.rounds = self.budget.round = self.rounds + 1
-        self._new_round()
+        """Explore everything once, and set `visited_all` if the guess is confirmed."""
+        self.rounds += 1
+        self.budget.round = self.rounds
+        self._forget_states()
         if self._relevance.is_stale():
-            self._relevance.refresh(self._words)
-        guess_at, has_guessed_meanwhile = FIRST_GUESS_AT, False
-        self._begin()
-        for self.depth in count():
-            frontier = self._next_level()
-            if self.counterexample or not frontier:
+            self._relevance.renew()
+        next_guess_at = FIRST_GUESS_AT
+        has_one_guess = True
+        self._absorb_initial_state()
+        for depth in count():
+            self.depth = depth
+            frontier = self._next_frontier()
+            if self.counterexample or not len(frontier.states):
                 break
-            if self.depth == self.limits.max_depth:
-                self.limit = f"max_depth={self.depth}"
+            if depth == self.limits.max_depth:
+                self.limit = f"max_depth={depth}"
             for batch in batches(frontier):
                 if self.limit is None:
-                    unseen = sum(len(shard) - done for shard, done in zip(self._shards, self._level, strict=True))
-                    self.limit = self.budget.limit_reached(self.states, self.transitions, self.depth, unseen)
+                    queued = sum(map(len, self._shards)) - sum(self._level_starts)
+                    self.limit = self.budget.limit_reached(self.states, self.transitions, depth, queued)
                 if self.limit or self.counterexample:
                     return
-                self._expand_batch(batch)
-                if self.rounds == 1 and self.states >= guess_at and self._relevance.is_stale():
-                    self._relevance.refresh(self._words)
-                    has_guessed_meanwhile = True
-                    guess_at = GUESS_AGAIN * self.states
-        self.depth -= 1
-        # The round counts only if it used a single guess, and everything seen confirms it.
-        self.visited_all = not (self.counterexample or has_guessed_meanwhile) and (
-            not self._relevance.is_stale() or self._relevance.settle()
-        )
+                # Earlier batches may have covered some of these states.
+                self._explore_batch([Chunk(shard, self._shards[shard].uncovered(states)) for shard, states in batch])
+                # The first guess knows no step, and ignores no message. A whole round with it would be too large.
+                if self.rounds == 1 and self.states >= next_guess_at and self._relevance.is_stale():
+                    self._relevance.renew()
+                    has_one_guess = False
+                    next_guess_at = GUESS_AGAIN_FACTOR * self.states
+        self.depth -= 1  # the last level was empty
+        # Only the current guess can be confirmed, so a round that used several does not count.
+        if has_one_guess and not self.counterexample:
+            self.visited_all = not self._relevance.is_stale() or self._relevance.confirm()
 
-    def _begin(self) -> None:
-        combination, messages = self._initial_combination(), self._initial_messages()
-        bits = self._model().mail.bits[messages]
+    def _absorb_initial_state(self) -> None:
+        combination = self._initial_combination()
+        messages = self._initial_messages()
+        bits = self._covering_tables().message_bits.bits[messages]
         output = self._outputs[0]
-        output.combinations[0], output.networks[0] = combination, 0
+        output.combinations[0] = combination
+        output.networks[0] = 0
         for bit in bits.tolist():
-            output.networks[0, bit // WORD] |= np.uint64(1 << bit % WORD)
-        output.sources[0], output.counts[0] = NOWHERE, 1
+            output.networks[0, bit // WORD_BITS] |= np.uint64(1 << (bit % WORD_BITS))
+        output.sources[0] = NO_STATE
+        output.counts[SUCCESSOR_COUNT] = 1
         self.tables.depth = 0
         self._absorb([output])
 
-    def _next_level(self) -> list[tuple[int, int]]:
-        """Return the new uncovered states as (shard, number), those with most messages first."""
-        found = []
+    def _next_frontier(self) -> Frontier:
+        """Return the uncovered states that are new since the last call.
+
+        Those with the most messages come first: their successors are the most likely to cover others.
+        """
+        shards = []
+        states = []
+        sizes = []
         for number, shard in enumerate(self._shards):
-            states, under_way = shard.since(self._level[number])
-            self._level[number] = len(shard)
-            found += [(-int(bits), number, int(state)) for state, bits in zip(states, under_way, strict=True)]
-        return [(shard, state) for _, shard, state in sorted(found)]
+            new = shard.uncovered(np.arange(self._level_starts[number], len(shard)))
+            self._level_starts[number] = len(shard)
+            shards.append(np.full(len(new), number))
+            states.append(new)
+            sizes.append(shard.closure_sizes(new).astype(np.int64))
+        order = np.argsort(-np.concatenate(sizes), kind="stable")
+        return Frontier(np.concatenate(shards)[order], np.concatenate(states)[order])
 
-    # One batch
+    # Expanding
 
-    def _expand_batch(self, batch: list[Chunk]) -> None:
-        super()._expand_batch(
-            [Chunk(shard, states[~self._shards[shard].is_covered(states)]) for shard, states in batch]
+    def _covering_tables(self) -> CoveringTables:
+        """Return all tables for kernels. First widen the networks, if new messages have no bit yet."""
+        needed_words = math.ceil(self.tables.max_places / WORD_BITS)
+        if needed_words > self._words:
+            self._widen(needed_words + needed_words // 2)
+        return CoveringTables(
+            local=self.tables.arrays(),
+            combinations=self.combinations.arrays(),
+            message_bits=message_bits(self.tables, self._words),
+            relevance=self._relevance.arrays(),
         )
-
-    def _model(self) -> kernels.Model:
-        """Return all tables for compiled code; widen the networks first if necessary."""
-        words = 1 + (self.tables.most_places - 1) // WORD if self.tables.most_places else 1
-        if words > self._words:
-            self._widen(words + words // 2)
-        mail = self.tables.mail(self._words)
-        closures = self._relevance.arrays()
-        return kernels.Model(self.tables.local(), self.combinations.arrays(), mail, closures)
 
     def _widen(self, words: int) -> None:
         self._relevance.widen(words)
@@ -273,121 +226,142 @@ class CoveringSearch(CompiledSearch):
             self._outputs[number] = output._replace(networks=widened(output.networks, self._processes, words))
         self._words = words
 
-    def _expansion(self) -> Callable[[Chunk, kernels.Output], None]:
-        model = self._model()
+    def _expander(self) -> Callable[[Chunk, CoveringSuccessors], None]:
+        tables = self._covering_tables()
 
-        def expand(chunk: Chunk, output: kernels.Output) -> None:
+        def expand(chunk: Chunk, output: CoveringSuccessors) -> None:
             network = np.zeros(self._processes * self._words, np.uint64)
-            kernels.expand(self._shards[chunk.shard].arrays(), chunk.shard, chunk.states, model, output, network)
+            kernels.expand_kept(self._shards[chunk.shard].arrays, chunk.shard, chunk.states, tables, output, network)
 
         return expand
 
-    def _absorb(self, outputs: list[kernels.Output]) -> None:
-        """Add the new states to their shards, then judge new combinations."""
-        todo = [[np.zeros(0, np.int64)] * len(outputs) for _ in range(SHARDS)]
-        for number, output in enumerate(outputs):
-            shards = output.combinations[: output.counts[0]] % SHARDS
-            for shard in range(SHARDS):
-                todo[shard][number] = np.flatnonzero(shards == shard)
+    def _new_output(self, size: int) -> CoveringSuccessors:
+        return CoveringSuccessors(
+            combinations=np.zeros(size, np.int32),
+            networks=np.zeros((size, self._processes * self._words), np.uint64),
+            sources=np.zeros(size, np.int64),
+            steps=np.zeros(size, np.int32),
+            permutations=np.zeros(size, np.int32),
+            counts=np.zeros(2, np.int64),
+            misses=new_misses(max_misses=4 * STATES_PER_BATCH, max_deferred=STATES_PER_BATCH),
+        )
+
+    # Absorbing
+
+    def _absorb(self, outputs: list[CoveringSuccessors]) -> None:
+        """Keep the uncovered successors, and evaluate the properties on their combinations.
+
+        Unlike in the exact search, absorbing has cache misses of its own: it takes the steps that only send.
+        """
+        owners = [output.combinations[: output.counts[SUCCESSOR_COUNT]] % SHARDS for output in outputs]
+        pending = []
+        for shard in range(SHARDS):
+            pending += [Pending(shard, number, np.flatnonzero(owner == shard)) for number, owner in enumerate(owners)]
         for attempt in count(1):
-            if self.counterexample or not any(len(rows) for own in todo for rows in own):
+            pending = [part for part in pending if len(part.successors)]
+            if self.counterexample or not pending:
                 break
             self._compilation.advance()
             if attempt > MAX_QUICK_ATTEMPTS:
                 self._limit_replies(attempt)
-            todo = self._absorb_rows(outputs, todo)
+            pending = self._try_to_absorb(pending)
         if not self.counterexample:
-            self._judge_new()
+            self._evaluate_new_combinations()
+
+    def _try_to_absorb(self, pending: list[Pending]) -> list[Pending]:
+        """Absorb successors, resolve the misses, and return the successors that were deferred."""
+        tables = self._covering_tables()
+        attempts: list[tuple[Pending, CacheMisses]] = []
+        for part in pending:
+            size = len(part.successors)
+            attempts.append((part, new_misses(max_misses=4 * size + 16, max_deferred=size)))
+
+        def absorb_into(shard: int) -> None:
+            for part, misses in attempts:
+                if part.shard == shard:
+                    self._shards[shard].absorb(part.successors, self._outputs[part.output], tables, misses)
+
+        self._threads.map(absorb_into, range(SHARDS))
+        deferred = [part._replace(successors=deferred_items(misses)) for part, misses in attempts]
+        try:
+            self.tables.resolve(misses for _, misses in attempts)
+        except BrokenStepError as error:
+            self._report_step_after(error, list(self._origins_of(deferred)))
+        return deferred
 
     def _limit_replies(self, attempt: int) -> None:
-        """Check the limits while processes answer each other with new messages, perhaps forever. Raises LimitError."""
+        """Check the limits while replies cause new replies, perhaps forever. Raises LimitError."""
         self.budget.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
         if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
             raise LimitError("messages still growing in one combination of process states: bound your resends")
 
-    def _absorb_rows(self, outputs: list[kernels.Output], todo: list[list[Array]]) -> list[list[Array]]:
-        """Absorb rows, given by shard and output; answer questions and return the rows to retry."""
-        asked = [[questions(4 * len(rows) + 16, len(rows)) for rows in own] for own in todo]
-        model = self._model()
-        outputs = self._outputs[: len(outputs)]  # networks may have become wider
+    # Violations
 
-        def absorb_own(shard: int) -> None:
-            for output, rows, own in zip(outputs, todo[shard], asked[shard], strict=True):
-                if len(rows):
-                    self._shards[shard].absorb(rows, output, model, own)
-
-        self._threads.each(range(SHARDS), absorb_own)
-        todo = [[waiting(each) for each in own] for own in asked]
-        try:
-            self.tables.answer(each for own in asked for each in own)
-        except BrokenStepError as error:
-            self._found_step_at(error, [*self._row_places(todo)])
-        return todo
-
-    def _new_output(self, rows: int) -> kernels.Output:
-        return kernels.Output(
-            np.zeros(rows, np.int32),
-            np.zeros((rows, self._processes * self._words), np.uint64),
-            np.zeros(rows, np.int64),
-            np.zeros(rows, np.int32),
-            np.zeros(rows, np.int32),
-            np.zeros(3, np.int64),
-            questions(CHUNK * 16, CHUNK * CHUNKS),
-        )
-
-    # Counterexamples
-
-    def _judge_new(self) -> None:
-        depth = self.tables.depth
+    def _evaluate_new_combinations(self) -> None:
         combinations = np.unique(np.concatenate([shard.new_combinations() for shard in self._shards]))
-        self._is_judged.reserve(len(self.combinations))
-        combinations = combinations[~self._is_judged.array[combinations]]
-        self._is_judged.array[combinations] = True
-        broken = self._judge.judge(self.combinations.rows[combinations], depth)
+        self._is_evaluated.reserve(len(self.combinations))
+        combinations = combinations[~self._is_evaluated.array[combinations]]
+        self._is_evaluated.array[combinations] = True
+        broken = self._evaluator.evaluate(self.combinations.rows[combinations], self.tables.depth)
         if broken is not None:
             combination = int(combinations[broken.row])
             shard = self._shards[combination % SHARDS]
-            state = np.flatnonzero(shard.columns["combinations"][: len(shard)] == combination)[0]
-            self._found(broken.name, [self._events_to(shard.place(state))[0]])
+            events, _ = self._path_to(shard.origin(shard.first_state_of(combination)))
+            self._report(broken.name, [events])
 
-    def _found_step(self, error: BrokenStepError, waiting: list[Chunk]) -> None:
-        self._found_step_at(error, [self._shards[shard].place(state) for shard, states in waiting for state in states])
+    def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
+        origins = []
+        for shard, states in deferred:
+            origins += [self._shards[shard].origin(state) for state in states]
+        self._report_step_after(error, origins)
 
-    def _found_step_at(self, error: BrokenStepError, places: list[Place]) -> None:
-        """Find a place where the violating step is possible.
+    def _report_step_after(self, error: BrokenStepError, origins: list[Origin]) -> None:
+        """Report a violating step, which is possible in one of these states.
 
-        If such a state itself breaks a property, report that instead: the step is only a consequence.
+        If one of them breaks an invariant itself, report that instead: the step is only a consequence.
         """
-        combinations = np.array([place.combination for place in places])
-        broken = self._judge.judge(self.combinations.rows[combinations], self.tables.depth)
+        combinations = np.array([origin.combination for origin in origins])
+        broken = self._evaluator.evaluate(self.combinations.rows[combinations], self.tables.depth)
         if broken is not None:
-            self._found(broken.name, [self._events_to(places[broken.row])[0]])
+            events, _ = self._path_to(origins[broken.row])
+            self._report(broken.name, [events])
             return
         pid, _ = self.tables.nodes.values[error.node]
-        possible = (place for place in places if self.combinations.rows[place.combination, pid] == error.node)
-        paths = map(self._events_to, possible)
-        event = Event(pid, error.input)
-        self._found(error.name, (self._followed_by(events, event, names) for events, names in paths))
 
-    def _row_places(self, todo: list[list[Array]]) -> Iterator[Place]:
-        for own in todo:
-            for output, rows in zip(self._outputs, own, strict=False):
-                columns = output.combinations, output.sources, output.steps, output.renamings
-                for row in rows:
-                    yield Place(*(int(column[row]) for column in columns))
+        def candidates() -> Iterator[list[Event]]:
+            for origin in origins:
+                if self.combinations.rows[origin.combination, pid] == error.node:
+                    events, names = self._path_to(origin)
+                    yield self._followed_by(events, Event(pid, error.input), names)
 
-    def _events_to(self, place: Place) -> tuple[list[Event], Permutation]:
-        """Return the events that lead to a place, and the renaming to their process names."""
-        places = []
-        while place.parent != NOWHERE:
-            places.append(place)
-            place = self._shards[place.parent >> 40].place(place.parent & (1 << 40) - 1)
+        self._report(error.name, candidates())
+
+    def _origins_of(self, pending: list[Pending]) -> Iterator[Origin]:
+        for part in pending:
+            output = self._outputs[part.output]
+            for successor in part.successors:
+                yield Origin(
+                    combination=int(output.combinations[successor]),
+                    parent=int(output.sources[successor]),
+                    step=int(output.steps[successor]),
+                    permutation=int(output.permutations[successor]),
+                )
+
+    def _path_to(self, origin: Origin) -> tuple[list[Event], Permutation]:
+        """Return the events that lead to a state, and the permutation from its stored names to those of the events.
+
+        The search permuted the state after each step. A behaviour keeps its names, so these permutations are undone.
+        """
+        backwards = []
+        while origin.parent != NO_STATE:
+            backwards.append(origin)
+            origin = self._shards[origin.parent >> STATE_BITS].origin(origin.parent & STATE_MASK)
         events: list[Event] = []
         names = self.symmetry.permutations[0]
-        for place in reversed(places):
-            pid, _, input, _ = self.tables.executed(place.step)
-            events = self._followed_by(events, Event(pid, input), names)
-            names = compose(names, inverse(self.symmetry.permutations[place.renaming]))
+        for origin in reversed(backwards):
+            executed = self.tables.executed(origin.step)
+            events = self._followed_by(events, Event(executed.pid, executed.input), names)
+            names = compose(names, inverse(self.symmetry.permutations[origin.permutation]))
         return events, names
 
     def _followed_by(self, events: list[Event], event: Event, names: Permutation) -> list[Event]:
@@ -395,19 +369,33 @@ class CoveringSearch(CompiledSearch):
         return [*saturate(self.semantics, events), self.symmetry.event(event, names)]
 
 
-def batches(frontier: list[tuple[int, int]]) -> Iterator[list[Chunk]]:
-    """Yield states, given as (shard, number), in batches with one chunk per shard."""
-    size = CHUNK * CHUNKS // 2
-    for first in range(0, len(frontier), size):
-        chosen = frontier[first : first + size]
-        chunks = (
-            Chunk(number, np.array([state for shard, state in chosen if shard == number], np.int64))
-            for number in range(SHARDS)
-        )
-        yield [chunk for chunk in chunks if len(chunk.states)]
+def batches(frontier: Frontier) -> Iterator[list[Chunk]]:
+    """Yield the states in batches, each with at most one chunk per shard."""
+    for first in range(0, len(frontier.states), STATES_PER_BATCH):
+        shards = frontier.shards[first : first + STATES_PER_BATCH]
+        states = frontier.states[first : first + STATES_PER_BATCH]
+        yield [Chunk(shard, states[shards == shard]) for shard in np.unique(shards).tolist()]
+
+
+def message_bits(tables: Tables, words: int) -> MessageBits:
+    """Return the bit of each known message, in networks with `words` words for each receiver."""
+    message_count = len(tables.messages)
+    inbox_bits = words * WORD_BITS
+    bits = tables.receivers.array[:message_count] * inbox_bits + tables.places.array[:message_count]
+    messages = np.full(len(tables.semantics.system.processes) * inbox_bits, UNKNOWN, np.int32)
+    messages[bits] = np.arange(message_count)
+    return MessageBits(bits, messages, tables.permuted_messages.array)
+
+
+def widened(networks: Array, processes: int, words: int) -> Array:
+    """Return the same networks with more words for each receiver."""
+    rows = len(networks)
+    inboxes = networks.reshape(rows, processes, -1)
+    return resized(inboxes, (rows, processes, words)).reshape(rows, -1)
 
 
 def refuse_unless_valid(system: System, properties: Sequence[Property], mode: str) -> None:
+    """Raise UsageError if a mode that skips states cannot check this system or these properties."""
     if system.network is not Network.DUPLICATING:
         raise UsageError(
             f'{mode} mode needs a network whose messages never go away, not {system.network.value}; use mode="exact"'

@@ -32,8 +32,8 @@ from raftproof.engine.simulation.walks import RandomWalk
 from raftproof.engine.symmetry import Symmetry, inverse
 from raftproof.engine.tables.columns import Column, Interner
 from raftproof.engine.tables.evaluator import PropertyEvaluator
-from raftproof.engine.tables.kernels import DISABLED, NOTICE
-from raftproof.engine.tables.transitions import FORBIDDEN, BrokenStepError, Tables
+from raftproof.engine.tables.kernels import DISABLED, FORBIDDEN_GHOST, NOTICE
+from raftproof.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.errors import UsageError
 from raftproof.model import Deliver, Kind, Property, System, Value
 from raftproof.model.system import require_hashable
@@ -91,7 +91,7 @@ class LocalSearch:
     def __init__(self, tables: Tables, summarize: Callable[[Any, Any], Value], tick: Callable[[], None]) -> None:
         self._tables, self._summarize, self._tick = tables, summarize, tick
         self.inverses = [tables.symmetry.number_of[inverse(names)] for names in tables.symmetry.permutations]
-        self.node_sets, self.inboxes = Sets(tables.renamed_nodes), Sets(tables.renamed_messages)
+        self.node_sets, self.inboxes = Sets(tables.permuted_nodes), Sets(tables.permuted_messages)
         self._summaries: Interner[Value] = Interner()
         self.renamed_summaries = Column(len(self.inverses))
         self._equal_effects: dict[Value, Effect] = {}
@@ -112,7 +112,7 @@ class LocalSearch:
             for effect in set(filter(None, (*of_inputs, *map(of_message, messages)))) - taken:
                 taken.add(effect)
                 after = ghost if effect.notice < 0 else self._ghost_after(ghost, effect.notice, effect.permutation)
-                if after != FORBIDDEN:
+                if after != FORBIDDEN_GHOST:
                     target, sends = self._outcome(effect)
                     targets, sent = results[summary if target is None else self.summary_after(summary, target), after]
                     if targets is staying and target is not None and target not in staying:
@@ -133,13 +133,13 @@ class LocalSearch:
 
         The tables repeat each step under its permutations, so only the least permutation of a node is executed here.
         """
-        permutation = int(self._tables.renamed_nodes.array[node].argmin())
-        least = int(self._tables.renamed_nodes.array[node, permutation])
+        permutation = int(self._tables.permuted_nodes.array[node].argmin())
+        least = int(self._tables.permuted_nodes.array[node, permutation])
         of_inputs = [self._effect(step, self.inverses[permutation]) for step in self._tables.input_steps(least)]
         return of_inputs, cache(partial(self._deliver, least, permutation))
 
     def _deliver(self, least: int, permutation: int, message: int) -> Effect | None:
-        _, sender, content = self._tables.messages.values[self._tables.renamed_messages.array[message, permutation]]
+        _, sender, content = self._tables.messages.values[self._tables.permuted_messages.array[message, permutation]]
         step = self._tables.step(least, Deliver(sender, content))
         return None if step == DISABLED else self._effect(step, self.inverses[permutation])
 
@@ -154,13 +154,13 @@ class LocalSearch:
         tables = self._tables
         after, sends = tables.outcome(effect.step)
         stays = after == tables.befores.array[effect.step]
-        target = None if stays else int(tables.renamed_nodes.array[after, effect.permutation])
-        return target, tuple(tables.renamed_messages.array[sends, effect.permutation].tolist())
+        target = None if stays else int(tables.permuted_nodes.array[after, effect.permutation])
+        return target, tuple(tables.permuted_messages.array[sends, effect.permutation].tolist())
 
     def _observe(self, ghost: int, notice: int, permutation: int) -> int:
-        renamed = self._tables.renamed_ghosts
-        after = self._tables.observed(int(renamed.array[ghost, self.inverses[permutation]]), notice)
-        return after if after == FORBIDDEN else int(renamed.array[after, permutation])
+        renamed = self._tables.permuted_ghosts
+        after = self._tables.next_ghost(int(renamed.array[ghost, self.inverses[permutation]]), notice)
+        return after if after == FORBIDDEN_GHOST else int(renamed.array[after, permutation])
 
     def _number_summary(self, before: int | None, node: int) -> int:
         tables = self._tables
@@ -337,7 +337,7 @@ class MergingSearch:
 
     def _permutations_to_least(self, ghost: int) -> tuple[int, list[tuple[int, Numbers]]]:
         """Return the least permutation of a ghost, and the permutations that lead to it, each with its inverse."""
-        ghosts = self.tables.renamed_ghosts.array[ghost].tolist()
+        ghosts = self.tables.permuted_ghosts.array[ghost].tolist()
         least = min(ghosts)
         return least, [(r, inverse(names)) for r, names in enumerate(self.symmetry.permutations) if ghosts[r] == least]
 

@@ -1,25 +1,33 @@
-"""Growable arrays and maps that compiled code reads, and the answers to its questions."""
+"""Containers that Python fills: interners, which number values, and growable arrays and maps, which kernels read.
+
+Growing replaces an array by a larger one. So a reference to `Column.array` or `IntegerMap.keys` is valid only until the
+next addition.
+"""
 
 import math
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from itertools import zip_longest
 from typing import Any, Generic, TypeVar
 
 import numpy as np
 
-from raftproof.engine.tables.kernels import CLOSE, CacheMisses
-from raftproof.engine.tables.row_kernels import EMPTY, get, move_entries, put
+from raftproof.engine.tables.row_kernels import EMPTY, MAX_LOAD_PERCENT, map_get, map_put, rehash_map
 from raftproof.model.equality import is_identical
 
 Array = np.ndarray[Any, np.dtype[Any]]
 T = TypeVar("T")
 
-MOST_CELLS = 2**31
-"""Limit for one table: 8 GiB."""
+MAX_ARRAY_ITEMS = 2**31
+"""Limit for one array: 8 GiB of int32."""
 
 
 class Interner(Generic[T]):
-    """A bijection between the known values and 0, 1, 2, ..., in the order of their first occurrence."""
+    """Numbers values 0, 1, 2, ... in the order of their first occurrence. `values[number]` is the inverse.
+
+    >>> names = Interner()
+    >>> [names.number(name) for name in ("a", "b", "a")], names.values
+    ([0, 1, 0], ['a', 'b'])
+    """
 
     def __init__(self) -> None:
         self.values: list[T] = []
@@ -32,8 +40,8 @@ class Interner(Generic[T]):
             self.values.append(value)
         return number
 
-    def known(self, value: T) -> int:
-        """Return the number of a value, -1 if it is unknown."""
+    def find(self, value: T) -> int:
+        """Return the number of a value, -1 if it has none."""
         return self._numbers.get(value, -1)
 
     def __contains__(self, value: T) -> bool:
@@ -44,32 +52,41 @@ class Interner(Generic[T]):
 
 
 class ExactInterner(Interner[T]):
-    """An interner in which equal values get different numbers, unless they are identical."""
+    """An interner that tells apart values that are equal but not identical. A model may treat them differently.
+
+    >>> values = ExactInterner()
+    >>> [values.number(value) for value in (1, True, 1)]
+    [0, 1, 0]
+    """
 
     def __init__(self) -> None:
         super().__init__()
-        self._equal: dict[T, list[int]] = {}
+        self._equal: dict[T, list[int]] = {}  # value -> the numbers of all values that equal it
 
     def number(self, value: T) -> int:
-        number = self.known(value)
+        number = self.find(value)
         if number < 0:
             number = len(self.values)
             self._equal.setdefault(value, []).append(number)
             self.values.append(value)
         return number
 
-    def known(self, value: T) -> int:
+    def find(self, value: T) -> int:
         for number in self._equal.get(value, ()):
             if is_identical(self.values[number], value):
                 return number
         return -1
 
     def __contains__(self, value: T) -> bool:
-        return self.known(value) >= 0
+        return self.find(value) >= 0
 
 
 class Column:
-    """A growable array of numbers or rows. `array` has room beyond `count`, filled with `fill`."""
+    """A growable array of numbers, or of rows of `width` numbers.
+
+    `array[:count]` was appended. The rest of `array` is spare room, filled with `fill`. A column that serves as a
+    sparse table is not appended to: its owner calls `reserve`, and writes to `array`.
+    """
 
     def __init__(self, width: int | None = None, dtype: Any = np.int32, fill: int = 0) -> None:
         self._fill = fill
@@ -77,79 +94,81 @@ class Column:
         self.count = 0
 
     def append(self, value: Any) -> int:
+        """Append a number or row, and return its position."""
         if self.count == len(self.array):
             self.reserve(self.count + 1)
         self.array[self.count] = value
         self.count += 1
         return self.count - 1
 
-    def reserve(self, count: int) -> None:
-        if count > len(self.array):
-            self.array = with_room(self.array, count, fill=self._fill)
+    def extend(self, values: Array) -> None:
+        end = self.count + len(values)
+        self.reserve(end)
+        self.array[self.count : end] = values
+        self.count = end
+
+    def reserve(self, length: int) -> None:
+        """Make `array` at least this long."""
+        if length > len(self.array):
+            self.array = with_room(self.array, length, fill=self._fill)
 
     def widen(self, width: int) -> None:
         self.array = resized(self.array, (len(self.array), width), self._fill)
 
 
-def with_room(array: Array, *least: int, fill: int = 0) -> Array:
-    """Return an array, or a larger copy if it is shorter than `least` along the first dimensions.
+def with_room(array: Array, *min_shape: int, fill: int = 0) -> Array:
+    """Return the array, or a larger copy if its first dimensions are shorter than `min_shape`.
 
     A dimension that is too short at least doubles. Raises MemoryError for an array that is too large.
     """
-    shape = [old if new <= old else max(new, 2 * old) for old, new in zip_longest(array.shape, least, fillvalue=0)]
-    if math.prod(shape) > MOST_CELLS:
+    shape = []
+    for length, needed in zip_longest(array.shape, min_shape, fillvalue=0):
+        shape.append(length if needed <= length else max(needed, 2 * length))
+    if math.prod(shape) > MAX_ARRAY_ITEMS:
         raise MemoryError
     return array if tuple(shape) == array.shape else resized(array, shape, fill)
 
 
 def resized(array: Array, shape: Sequence[int], fill: int = 0) -> Array:
+    """Return a copy with a larger shape, in which every item has the same indexes."""
     larger: Array = np.full(shape, fill, array.dtype)
-    larger[tuple(map(slice, array.shape))] = array
+    larger[tuple(slice(length) for length in array.shape)] = array
     return larger
 
 
+def is_crowded(count: int, slots: Array) -> bool:
+    """Return whether a hash table with `count` entries must grow. Kernels stop adding at the same load."""
+    return count * 100 > slots.size * MAX_LOAD_PERCENT
+
+
 class IntegerMap:
-    """A map from integers below 2**63 to numbers of a given type, readable by compiled code."""
+    """Owns and grows the two arrays of a map (see `row_kernels`)."""
 
     def __init__(self, dtype: Any = np.int32) -> None:
         self.keys: Array = np.full(64, EMPTY, np.int64)
         self.values: Array = np.zeros(64, dtype)
-        self.count = 0
+        self._added = 0
 
     def __getitem__(self, key: int) -> int:
-        return int(get(self.keys, self.values, np.int64(key)))
+        """Return the value of a key, EMPTY if it is absent."""
+        return int(map_get(self.keys, self.values, np.int64(key)))
 
     def add(self, key: int, value: int) -> None:
-        self.reserve()
-        put(self.keys, self.values, np.int64(key), value)
-        self.count += 1
+        """Add a key, which must be absent. A map is filled either by this method or by kernels, not by both."""
+        self.make_room(self._added)
+        map_put(self.keys, self.values, np.int64(key), value)
+        self._added += 1
 
-    def reserve(self) -> None:
-        if (self.count + 1) * 10 > self.keys.size * 6:
+    def make_room(self, count: int) -> None:
+        """Make room for one more entry, given that there are `count`."""
+        if is_crowded(count + 1, self.keys):
             keys = np.full(2 * self.keys.size, EMPTY, np.int64)
             values = np.zeros(2 * self.keys.size, self.values.dtype)
-            move_entries(self.keys, self.values, keys, values)
-            self.keys, self.values = keys, values
+            rehash_map(self.keys, self.values, keys, values)
+            self.keys = keys
+            self.values = values
 
-
-def questions(room: int, waiting: int) -> CacheMisses:
-    """Return empty space for `room` questions and `waiting` items that wait for answers."""
-    return CacheMisses(np.zeros((room, 2), np.int64), np.zeros(waiting, np.int64), np.zeros(2, np.int64))
-
-
-def waiting(asked: CacheMisses) -> Array:
-    items: Array = asked.waiting[: asked.counts[1]].copy()
-    return items
-
-
-def distinct(numbers: Array) -> Array:
-    """Return the distinct numbers in order. For keys, sorting is several times as fast as `np.unique`."""
-    ordered = np.sort(numbers)
-    return np.concatenate([ordered[:1], ordered[1:][ordered[1:] != ordered[:-1]]])
-
-
-def by_kind(asked: Iterable[CacheMisses]) -> list[tuple[int, Array]]:
-    """Return the distinct questions of each kind, in order."""
-    all_asked = np.concatenate([each.asked[: each.counts[0]] for each in asked])
-    kinds = [(kind, distinct(all_asked[all_asked[:, 0] == kind, 1])) for kind in range(CLOSE + 1)]
-    return [(kind, about) for kind, about in kinds if len(about)]
+    def entries(self) -> tuple[Array, Array]:
+        """Return all keys, and their values."""
+        is_taken = self.keys != EMPTY
+        return self.keys[is_taken], self.values[is_taken]

@@ -1,4 +1,15 @@
-"""Judges many combinations at once, calling each predicate once per distinct argument."""
+"""Evaluates the properties of states on many combinations at once, with as few calls of their predicates as possible.
+
+No property reads the network, so combinations are enough. Three filters then reduce the calls, which are slow:
+
+1. A property over one process or a pair reads only some columns of a combination. Many combinations agree in them.
+2. A property may have a *view*, which extracts the relevant part of a state. With the view `(role, term)`, all nodes
+   that differ only in their logs are the same to the property.
+3. The result of the predicate is cached for each argument.
+
+A stored combination stands for all its permutations, and a predicate may tell processes apart by name. So each argument
+is evaluated under every permutation.
+"""
 
 from collections.abc import Callable, Iterator, Sequence
 from itertools import permutations
@@ -14,153 +25,189 @@ from raftproof.engine.tables.transitions import Tables
 from raftproof.model import Kind, Property, Value
 from raftproof.model.system import require_hashable
 
-BATCH = 1 << 17
+BATCH_ROWS = 1 << 17
+"""Combinations that are evaluated at once; this limits the size of temporary arrays."""
 
 
-class Broken(NamedTuple):
-    """A broken property, and the position of a combination that breaks it."""
+class BrokenInvariant(NamedTuple):
+    """An invariant that is false in a combination."""
 
     name: str
     row: int
+    """The position of the combination among those that were evaluated."""
 
 
 class View:
-    """One view of a property, applied to every value. Values and results are numbered; identical ones share a number.
+    """The view of one property, applied to all nodes or to all ghosts. Here, both are called *items*.
 
-    `renamed` has the numbers of all renamings of each value. If the view of two values is equal under every renaming,
-    they share a *signature*, and only one of them needs to be judged.
+    Two items have the same *signature* if their views are identical under every permutation. The property cannot tell
+    them apart, so it is evaluated for only one. Without a view, each item is its own view and signature.
     """
 
-    def __init__(self, value: Callable[[int], Value], view: Callable[[Any], Any] | None, renamed: Column) -> None:
-        self._value, self._view, self._renamed = value, view, renamed
-        self._seen: Interner[Any] = ExactInterner()
+    def __init__(self, value_of: Callable[[int], Value], view: Callable[[Any], Any] | None, permuted: Column) -> None:
+        self._value_of = value_of
+        self._view = view
+        self._permuted = permuted  # [item, permutation] -> item; it grows with the search
+        self._views: Interner[Any] = ExactInterner()
+        self._view_numbers = Column()  # [item] -> number in `_views`
         self._signatures: Interner[bytes] = Interner()
-        self._number_of, self._signature_of = Column(), Column()
-        self._representatives: dict[int, int] = {}
+        self._signature_numbers = Column()  # [item] -> number in `_signatures`
+        self._representatives: dict[int, int] = {}  # signature -> item
 
     def catch_up(self) -> None:
+        """Apply the view to the items that are new since the last call."""
         if self._view is None:
             return
-        first, count = self._number_of.count, self._renamed.count
-        for value in range(first, count):
-            seen = self._view(self._value(value))
-            require_hashable(seen, "the view of a property")
-            self._number_of.append(self._seen.number(seen))
-        for numbers in self._number_of.array[self._renamed.array[first:count]]:
-            self._signature_of.append(self._signatures.number(numbers.tobytes()))
+        first = self._view_numbers.count
+        end = self._permuted.count
+        for item in range(first, end):
+            viewed = self._view(self._value_of(item))
+            require_hashable(viewed, "the view of a property")
+            self._view_numbers.append(self._views.number(viewed))
+        for view_numbers in self._view_numbers.array[self._permuted.array[first:end]]:
+            self._signature_numbers.append(self._signatures.number(view_numbers.tobytes()))
 
-    def signatures(self, values: Array) -> Array:
-        signatures: Array = values if self._view is None else self._signature_of.array[values]
+    def signatures(self, items: Array) -> Array:
+        signatures: Array = items if self._view is None else self._signature_numbers.array[items]
         return signatures
 
-    def representative(self, value: int) -> int:
-        """Return the same value for all values with one signature."""
+    def representative(self, item: int) -> int:
+        """Return the same item for all items with one signature."""
         if self._view is None:
-            return value
-        if value >= self._signature_of.count:
+            return item
+        if item >= self._signature_numbers.count:
             self.catch_up()
-        return self._representatives.setdefault(self._signature_of.array.item(value), value)
+        return self._representatives.setdefault(self._signature_numbers.array.item(item), item)
 
-    def seen(self, value: int) -> Any:
-        return self._value(value) if self._view is None else self._seen.values[self._number_of.array[value]]
+    def value(self, item: int) -> Any:
+        """Return the view of an item, as the predicate gets it."""
+        return self._value_of(item) if self._view is None else self._views.values[self._view_numbers.array[item]]
 
-    def number(self, value: int) -> int:
-        return value if self._view is None else int(self._number_of.array[value])
+    def number(self, item: int) -> int:
+        """Return a number that is equal for items with identical views."""
+        return item if self._view is None else int(self._view_numbers.array[item])
 
 
 class PropertyEvaluator:
-    """One property of process states, with the cached results of its predicate."""
+    """One property of states, with the cached results of its predicate.
+
+    An *argument* is the part of a combination that one call reads: one node, two nodes, or all nodes and the ghost.
+    """
 
     def __init__(self, checked: Property, tables: Tables) -> None:
         self.property = checked
-        self._tables, self._renamings = tables, range(len(tables.symmetry.permutations))
-        self.states = View(lambda node: tables.nodes.values[node][1], checked.view, tables.renamed_nodes)
-        self.ghosts = View(tables.ghosts.values.__getitem__, checked.ghost_view, tables.renamed_ghosts)
-        self._done: set[bytes] = set()
-        self._said: dict[tuple[int, ...], bool] = {}
+        self.states = View(lambda node: tables.nodes.values[node][1], checked.view, tables.permuted_nodes)
+        self.ghosts = View(lambda ghost: tables.ghosts.values[ghost], checked.ghost_view, tables.permuted_ghosts)
+        self._tables = tables
+        self._permutations = range(len(tables.symmetry.permutations))
+        self._evaluated: set[bytes] = set()  # the signatures of arguments
+        self._results: dict[tuple[int, ...], bool] = {}  # the numbers of an argument's views -> result
 
-    def first_that_is(self, wanted: bool, rows: Array) -> int | None:
-        """Return a new row for which the predicate is `wanted` under some renaming, if any."""
+    def find_row(self, wanted: bool, rows: Array) -> int | None:
+        """Return the position of a combination for which the predicate is `wanted`, if any.
+
+        Arguments that an earlier call has evaluated are skipped.
+        """
         self.states.catch_up()
         self.ghosts.catch_up()
         for arguments in self._arguments(rows):
-            if self.property.over == "cluster":
-                states, ghosts = self.states.signatures(arguments[:, :-1]), self.ghosts.signatures(arguments[:, -1:])
-                signatures = np.concatenate([states, ghosts], axis=1)
-            else:
-                signatures = self.states.signatures(arguments)
-            for position in first_of_each(signatures):
+            signatures = self._signatures(arguments)
+            for position in first_occurrences(signatures):
                 key = signatures[position].tobytes()
-                if key not in self._done:
-                    self._done.add(key)
+                if key not in self._evaluated:
+                    self._evaluated.add(key)
                     if self.is_ever(wanted, arguments[position].tolist()):
                         return int(position)
         return None
 
+    def is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:
+        """Return whether the predicate is `wanted` for an argument under any permutation."""
+        return any(self._result(self._permuted(argument, permutation)) is wanted for permutation in self._permutations)
+
     def _arguments(self, rows: Array) -> Iterator[Array]:
+        """Yield one array for each process, each ordered pair, or the cluster. It has the argument of each row."""
+        pids = range(rows.shape[1] - 1)
         match self.property.over:
             case "process":
-                for pid in range(rows.shape[1] - 1):
+                for pid in pids:
                     yield rows[:, [pid]]
             case "pair":
-                for pair in permutations(range(rows.shape[1] - 1), 2):
+                for pair in permutations(pids, 2):
                     yield rows[:, pair]
             case "cluster":
                 yield rows
 
-    def is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:
-        """Return whether the predicate is `wanted` for some nodes (and a ghost) under any renaming."""
-        return any(self._says(self._renamed(argument, renaming)) is wanted for renaming in self._renamings)
-
-    def _renamed(self, argument: Sequence[int], renaming: int) -> list[int]:
-        nodes, ghosts = self._tables.renamed_nodes.array, self._tables.renamed_ghosts.array
+    def _signatures(self, arguments: Array) -> Array:
         if self.property.over != "cluster":
-            return [nodes.item(node, renaming) for node in argument]
-        pids = inverse(self._tables.symmetry.permutations[renaming])
-        return [*[nodes.item(argument[pid], renaming) for pid in pids], ghosts.item(argument[-1], renaming)]
+            return self.states.signatures(arguments)
+        of_nodes = self.states.signatures(arguments[:, :-1])
+        of_ghosts = self.ghosts.signatures(arguments[:, -1:])
+        return np.concatenate([of_nodes, of_ghosts], axis=1)
 
-    def _says(self, argument: list[int]) -> bool:
-        states, ghosts = (argument[:-1], argument[-1:]) if self.property.over == "cluster" else (argument, [])
-        key = (*map(self.states.number, states), *map(self.ghosts.number, ghosts))
-        if key not in self._said:
-            seen = tuple(map(self.states.seen, states))
-            given = (seen, self.ghosts.seen(ghosts[0])) if ghosts else seen
-            self._said[key] = self.property.says(*given)
-        return self._said[key]
+    def _permuted(self, argument: Sequence[int], permutation: int) -> list[int]:
+        permuted_nodes = self._tables.permuted_nodes.array
+        if self.property.over != "cluster":
+            return [permuted_nodes.item(node, permutation) for node in argument]
+        # The nodes of a cluster are in the order of their pids, so they also change places.
+        old_pids = inverse(self._tables.symmetry.permutations[permutation])
+        nodes = [permuted_nodes.item(argument[pid], permutation) for pid in old_pids]
+        return [*nodes, self._tables.permuted_ghosts.array.item(argument[-1], permutation)]
+
+    def _result(self, argument: list[int]) -> bool:
+        if self.property.over == "cluster":
+            *nodes, ghost = argument
+            key = (*map(self.states.number, nodes), self.ghosts.number(ghost))
+            if key not in self._results:
+                states = tuple(map(self.states.value, nodes))
+                self._results[key] = self.property.says(states, self.ghosts.value(ghost))
+        else:
+            key = tuple(map(self.states.number, argument))
+            if key not in self._results:
+                self._results[key] = self.property.says(*map(self.states.value, argument))
+        return self._results[key]
 
 
 class CombinationEvaluator:
-    """Judges combinations under all renamings, as predicates may depend on names."""
+    """All properties of states: invariants, and `sometimes` properties, whose witnesses it reports to the monitor."""
 
     def __init__(self, tables: Tables, monitor: Monitor) -> None:
         self._monitor = monitor
-        self._judges = [PropertyEvaluator(checked, tables) for checked in monitor.state_properties]
+        self._evaluators = [PropertyEvaluator(checked, tables) for checked in monitor.state_properties]
 
-    def judge(self, combinations: Array, depth: int) -> Broken | None:
-        """Judge combinations, given as rows; return one that breaks a property, if any."""
-        for first in range(0, len(combinations), BATCH):
-            rows = combinations[first : first + BATCH]
-            for judge in self._judges:
-                name = judge.property.name
-                if judge.property.kind is Kind.ALWAYS:
-                    row = judge.first_that_is(False, rows)
+    def evaluate(self, rows: Array, depth: int) -> BrokenInvariant | None:
+        """Evaluate combinations that were found at a depth; stop at the first broken invariant."""
+        for first in range(0, len(rows), BATCH_ROWS):
+            batch = rows[first : first + BATCH_ROWS]
+            for evaluator in self._evaluators:
+                name = evaluator.property.name
+                if evaluator.property.kind is Kind.ALWAYS:
+                    row = evaluator.find_row(False, batch)
                     if row is not None:
-                        return Broken(name, first + row)
-                elif name not in self._monitor.witness_depth and judge.first_that_is(True, rows) is not None:
+                        return BrokenInvariant(name, first + row)
+                elif name not in self._monitor.witness_depth and evaluator.find_row(True, batch) is not None:
                     self._monitor.witness_depth[name] = depth
         return None
 
 
-def first_of_each(rows: Array) -> Array:
-    """Return the positions where distinct rows first occur, in order."""
-    most = [int(column.max()) + 1 for column in rows.T]
-    if prod(most) >= 2**63:
-        return np.sort(np.unique(rows, axis=0, return_index=True)[1])
+def first_occurrences(rows: Array) -> Array:
+    """Return the position at which each distinct row first occurs, in increasing order.
+
+    >>> first_occurrences(np.array([[3, 1], [3, 1], [0, 2], [3, 1]])).tolist()
+    [0, 2]
+    """
+    # Sorting rows is slow. So each row becomes one integer if possible: its items are the digits, in mixed bases.
+    bases = [int(column.max()) + 1 for column in rows.T]
+    possible_keys = prod(bases)
+    if possible_keys >= 2**63:
+        _, positions = np.unique(rows, axis=0, return_index=True)
+        return np.sort(positions)
     keys = np.zeros(len(rows), np.int64)
-    for column, base in zip(rows.T, most, strict=True):
+    for column, base in zip(rows.T, bases, strict=True):
         keys = keys * base + column
-    if prod(most) > 16 * len(rows):
-        return np.sort(np.unique(keys, return_index=True)[1])
-    first = np.full(prod(most), len(rows))  # few possible keys need no sorting of all rows
+    if possible_keys > 16 * len(rows):
+        _, positions = np.unique(keys, return_index=True)
+        return np.sort(positions)
+    # With few possible keys, a table with an entry for each saves sorting the keys too.
+    first = np.full(possible_keys, len(rows))
     np.minimum.at(first, keys, np.arange(len(rows)))
     return np.sort(first[first < len(rows)])

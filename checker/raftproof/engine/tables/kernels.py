@@ -1,178 +1,207 @@
-"""Tables that all searches share, the questions that compiled code asks when they lack an answer, and combinations."""
+"""The arrays that all compiled searches read, and the kernels that number combinations.
+
+The package's docstring defines node, step, ghost, notice and combination.
+
+With symmetry, a combination stands for all its permutations, and only the *least* one is stored: the one whose row of
+numbers is lexicographically first. A *move* is the result of a step in a combination: the least permutation of the next
+combination, and the permutation that made it least. The search must apply that permutation to the network too.
+
+For example, let nodes 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy". In the
+combination [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
+So the move is: the combination [0, 3], by the exchange.
+"""
 
 from typing import NamedTuple
 
 import numpy as np
 
 from raftproof.engine.jit.kernel import inline, kernel
-from raftproof.engine.tables.row_kernels import get, hash_of, put, put_row
+from raftproof.engine.tables.miss_kernels import MISS_GHOST, MISS_OUTCOME, defer, record_miss
+from raftproof.engine.tables.row_kernels import (
+    LOW_32,
+    MAX_LOAD_PERCENT,
+    compare_rows,
+    copy_row,
+    hash_row,
+    intern_row,
+    map_get,
+    map_put,
+)
 
-UNKNOWN, DISABLED = -1, -2
-AFTER, NOTICE, JUDGED, FIRST_SEND, SENDS, PROCESS = range(6)
+UNKNOWN = -1
+"""Marks an entry that is not computed yet."""
+
+DISABLED = -2
+"""Takes the place of a step if the process does not take the input."""
+
+NO_NOTICE = -1
+"""The notice of a step that the scenario ignores: it is always allowed, and leaves the ghost unchanged."""
+
+FORBIDDEN_GHOST = 2**31 - 2
+"""Takes the place of the next ghost if the scenario forbids the step."""
+
+FORBIDDEN_MOVE = -2
+"""Takes the place of a move if the scenario forbids the step."""
+
+# A move is `(combination << PERMUTATION_BITS) | permutation`.
+PERMUTATION_BITS = 16
+PERMUTATION_MASK = (1 << PERMUTATION_BITS) - 1
+
+# Columns of `LocalArrays.steps`. AFTER, FIRST_SEND and SEND_COUNT are valid only once HAS_OUTCOME is 1.
+AFTER = 0  # the node after the step; until then UNKNOWN
+NOTICE = 1  # the scenario's notice of the step, or NO_NOTICE
+HAS_OUTCOME = 2  # 1 once the scenario has allowed the step somewhere, and the properties have seen it
+FIRST_SEND = 3  # where the step's messages start in `LocalArrays.sends`
+SEND_COUNT = 4
+PID = 5  # the process that takes the step
+STEP_COLUMNS = 6
 
 
-class Local(NamedTuple):
-    """The steps of each process, filled by `raftproof.engine.tables.transitions.Tables`.
+class LocalArrays(NamedTuple):
+    """The steps of single processes. `transitions.Tables` owns and fills these arrays; all are int32 but the keys."""
 
-    A node is a process in one of its states. A step without a notice of the scenario has the notice -1.
-    """
-
-    input_starts: np.ndarray  # node -> first of its inputs' steps; UNKNOWN before they are computed
+    input_starts: np.ndarray
+    """[node] -> where the steps of its inputs start in `input_steps`, or UNKNOWN (MISS_INPUTS)."""
     input_counts: np.ndarray
+    """[node] -> the number of these steps. Inputs are timeouts, requests and the like: all events but deliveries."""
     input_steps: np.ndarray
-    reactions: np.ndarray  # node, message's place at its receiver -> step, UNKNOWN or DISABLED
-    places: np.ndarray  # message -> its place among the messages to its receiver
-    receivers: np.ndarray  # message -> pid
-    steps: np.ndarray  # step -> AFTER (node), NOTICE, JUDGED (have the properties seen it), FIRST_SEND, SENDS, PROCESS
-    sends: np.ndarray  # messages
-    ghost_keys: np.ndarray  # ghost << 32 | notice -> ghost, or `forbidden`
+    """The lists of steps of all nodes, one after another."""
+    deliveries: np.ndarray
+    """[node, place of a message to it] -> step, DISABLED, or UNKNOWN (MISS_DELIVERY)."""
+    places: np.ndarray
+    """[message] -> its number among the messages to its receiver."""
+    receivers: np.ndarray
+    """[message] -> pid."""
+    steps: np.ndarray
+    """[step, column]; see the columns above."""
+    sends: np.ndarray
+    """The lists of messages of all steps, one after another."""
+    ghost_keys: np.ndarray
+    """With `ghost_values`, a map: (ghost << 32) | notice -> next ghost, or FORBIDDEN_GHOST (absent: MISS_GHOST)."""
     ghost_values: np.ndarray
-    forbidden: int
-    renamed_nodes: np.ndarray  # node, renaming -> node
-    renamed_ghosts: np.ndarray
-    permutations: np.ndarray  # renaming, pid -> pid; the first is the identity
+    permuted_nodes: np.ndarray
+    """[node, permutation] -> node."""
+    permuted_ghosts: np.ndarray
+    """[ghost, permutation] -> ghost."""
+    permutations: np.ndarray
+    """[permutation, pid] -> the new pid. Kernels read the numbers of permutations and processes from its shape."""
 
 
-OPEN, REACT, OBSERVE, JUDGE, CHANGE, OPTIONS, MOVE, CLOSE = range(8)
-"""InputKinds of questions.
+# Positions in `CombinationArrays.counts`.
+COMBINATION_COUNT = 0
+MOVE_COUNT = 1
 
-- OPEN, REACT, OBSERVE, JUDGE (for `raftproof.engine.tables.transitions`): the inputs of a node; a delivery; the
-  scenario's view of a step; the properties' view of a step.
-- CHANGE: an operation on an inbox (`kernels.inboxes`).
-- OPTIONS: the options of a process (`kernels.inboxes`).
-- MOVE: the move of a combination by a step.
-- CLOSE: the messages that matter to a node (`kernels.relevance`).
-"""
+# Rows of `CombinationArrays.scratch`.
+NEXT_ROW = 0
+LEAST_ROW = 1
+PERMUTED_ROW = 2
 
 
-class CacheMisses(NamedTuple):
-    """CacheMisses, as (kind, key), and the items that wait for answers. `counts`: both numbers.
+class CombinationArrays(NamedTuple):
+    """All known combinations, and the moves between them. `combinations.Combinations` owns these arrays.
 
-    If there is no room for a question, it is dropped: the waiting item will ask again.
+    The network does not affect how a step changes a combination. So a move, with its costly search for the least
+    permutation, is computed once, and serves all states that have the combination.
     """
 
-    asked: np.ndarray
-    waiting: np.ndarray
-    counts: np.ndarray
-
-
-@inline
-def record_miss(questions, kind, key):
-    """Record a question. Always returns False, meaning that the answer is not known yet."""
-    number = questions.counts[0]
-    if number < questions.asked.shape[0]:
-        questions.asked[number, 0], questions.asked[number, 1] = kind, key
-        questions.counts[0] = number + 1
-    return False
-
-
-@inline
-def wait(questions, who):
-    questions.waiting[questions.counts[1]] = who
-    questions.counts[1] += 1
-
-
-FORBIDDEN = -2
-"""Marks a step that the scenario forbids."""
-
-RENAMING_BITS = 16
-
-
-class Combinations(NamedTuple):
-    """All known combinations of process states and ghost, each under its least name, and the moves between them.
-
-    Messages do not affect how a step changes a combination, so each move is computed once per step and combination.
-    `counts`: combinations and moves.
-    """
-
-    rows: np.ndarray  # combination -> nodes by pid, ghost
+    rows: np.ndarray
+    """int32[combination] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
     slots: np.ndarray
-    ties: np.ndarray  # combination -> number of renamings that leave it unchanged
-    keys: np.ndarray  # combination << 32 | step -> combination << RENAMING_BITS | renaming that makes it least
-    values: np.ndarray
+    """With `rows`, a row set."""
+    stabiliser_sizes: np.ndarray
+    """int32[combination] -> how many permutations leave it unchanged; at least 1, for the identity."""
+    move_keys: np.ndarray
+    """With `move_values`, a map: (combination << 32) | step -> move, or FORBIDDEN_MOVE (absent: MISS_MOVE)."""
+    move_values: np.ndarray
     counts: np.ndarray
-    scratch: np.ndarray  # three rows
+    """int64[COMBINATION_COUNT or MOVE_COUNT]."""
+    scratch: np.ndarray
+    """Three rows like those of `rows`. Only the thread that resolves misses uses them."""
+
+
+# Positions in the `counts` of a buffer of successors (`search.Successors`).
+SUCCESSOR_COUNT = 0
+OVERFLOWED = 1  # 1 if the buffer was too small; its contents are then useless
 
 
 @inline
-def copy(row, target):
-    """Copy a row into another. For so few numbers, a loop is faster than a slice."""
-    for position in range(row.size):
-        target[position] = row[position]
-
-
-@inline
-def compare(row, other, width):
-    """Return a negative number, 0 or a positive one if `row` is less, equal or greater."""
-    for position in range(width):
-        if row[position] != other[position]:
-            return row[position] - other[position]
-    return 0
-
-
-@inline
-def rename_combination(renaming, local, row, renamed):
+def permute_combination(permutation, local, row, permuted):
+    """Write a permutation of the combination `row` to `permuted`."""
     processes = local.permutations.shape[1]
     for pid in range(processes):
-        renamed[local.permutations[renaming, pid]] = local.renamed_nodes[row[pid], renaming]
-    renamed[processes] = local.renamed_ghosts[row[processes], renaming]
+        permuted[local.permutations[permutation, pid]] = local.permuted_nodes[row[pid], permutation]
+    permuted[processes] = local.permuted_ghosts[row[processes], permutation]
 
 
 @kernel
-def enter(local, table, row):
-    """Return the number of a combination's least renaming, and the renaming that leads to it.
-
-    The result is `number << RENAMING_BITS | renaming`. There must be room for one more combination.
-    """
-    best, renamed = table.scratch[1], table.scratch[2]
-    copy(row, best)
-    first, ties = 0, 1
-    for renaming in range(1, local.permutations.shape[0]):
-        rename_combination(renaming, local, row, renamed)
-        order = compare(renamed, best, renamed.size)
+def intern_combination(local, combinations, row):
+    """Return the move to the least permutation of `row`, which is added if it is new. There must be room for it."""
+    least = combinations.scratch[LEAST_ROW]
+    permuted = combinations.scratch[PERMUTED_ROW]
+    copy_row(row, least)
+    to_least = 0
+    ties = 1  # as many permutations give the least row as leave that row unchanged
+    for permutation in range(1, local.permutations.shape[0]):
+        permute_combination(permutation, local, row, permuted)
+        order = compare_rows(permuted, least, permuted.size)
         if order < 0:
-            copy(renamed, best)
-            first, ties = renaming, 1
+            copy_row(permuted, least)
+            to_least = permutation
+            ties = 1
         elif order == 0:
             ties += 1
-    number = put_row(table.rows, table.slots, table.counts[0], best, hash_of(best, 0, best.size))
-    if number == table.counts[0]:
-        table.ties[number] = ties
-        table.counts[0] += 1
-    return number << RENAMING_BITS | first
+    count = combinations.counts[COMBINATION_COUNT]
+    number = intern_row(combinations.rows, combinations.slots, count, least, hash_row(least, least.size))
+    if number == count:
+        combinations.stabiliser_sizes[number] = ties
+        combinations.counts[COMBINATION_COUNT] += 1
+    return (number << PERMUTATION_BITS) | to_least
+
+
+@inline
+def has_room_for_move(combinations):
+    count = combinations.counts[COMBINATION_COUNT]
+    return (
+        count < combinations.rows.shape[0]
+        and count * 100 <= combinations.slots.size * MAX_LOAD_PERCENT
+        and combinations.counts[MOVE_COUNT] * 100 <= combinations.move_keys.size * MAX_LOAD_PERCENT
+    )
 
 
 @kernel
-def enter_moves(keys, first, local, table, questions):
-    """Compute and store moves, from `first` on, while there is room; return how many are done.
+def compute_moves(keys, first, local, combinations, misses):
+    """Compute and store the moves of `keys[first:]`; return the position of the first key without room, or the end.
 
-    Moves with missing answers wait in `questions`.
+    A key is deferred if its ghost or the outcome of its step is missing.
     """
-    counts, row = table.counts, table.scratch[0]
-    processes = local.permutations.shape[1]
-    for done in range(first, keys.size):
-        is_full = counts[0] >= table.rows.shape[0] or counts[0] >= table.ties.size
-        if is_full or counts[0] * 10 > table.slots.size * 6 or counts[1] * 10 > table.keys.size * 6:
-            return done
-        key = keys[done]
-        step = key & 0xFFFFFFFF
-        copy(table.rows[key >> 32], row)
+    row = combinations.scratch[NEXT_ROW]
+    ghost_column = local.permutations.shape[1]
+    for position in range(first, keys.size):
+        if not has_room_for_move(combinations):
+            return position
+        key = keys[position]
+        step = key & LOW_32
+        copy_row(combinations.rows[key >> 32], row)
         notice = local.steps[step, NOTICE]
         is_allowed = True
-        if notice >= 0:
-            observed = (np.int64(row[processes]) << 32) | notice
-            ghost = get(local.ghost_keys, local.ghost_values, observed)
+        if notice != NO_NOTICE:
+            ghost_key = (np.int64(row[ghost_column]) << 32) | notice
+            ghost = map_get(local.ghost_keys, local.ghost_values, ghost_key)
             if ghost < 0:
-                record_miss(questions, OBSERVE, observed)
-                wait(questions, key)
+                record_miss(misses, MISS_GHOST, ghost_key)
+                defer(misses, key)
                 continue
-            is_allowed = ghost != local.forbidden
-            row[processes] = ghost
-        if is_allowed and not local.steps[step, JUDGED]:
-            record_miss(questions, JUDGE, step)
-            wait(questions, key)
+            is_allowed = ghost != FORBIDDEN_GHOST
+            row[ghost_column] = ghost
+        # The scenario comes first: a step that it forbids never happens, so it must not count as a violation.
+        if is_allowed and not local.steps[step, HAS_OUTCOME]:
+            record_miss(misses, MISS_OUTCOME, step)
+            defer(misses, key)
             continue
-        row[local.steps[step, PROCESS]] = local.steps[step, AFTER]
-        put(table.keys, table.values, key, enter(local, table, row) if is_allowed else np.int64(FORBIDDEN))
-        counts[1] += 1
+        move = np.int64(FORBIDDEN_MOVE)
+        if is_allowed:
+            row[local.steps[step, PID]] = local.steps[step, AFTER]
+            move = intern_combination(local, combinations, row)
+        map_put(combinations.move_keys, combinations.move_values, key, move)
+        combinations.counts[MOVE_COUNT] += 1
     return keys.size

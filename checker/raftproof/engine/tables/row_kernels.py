@@ -1,7 +1,16 @@
-"""Rows of integers, each stored once; equal rows share an index, in order of occurrence.
+"""Two kinds of hash tables on plain arrays, for kernels. Both use linear probing, and never delete.
 
-`rows` holds the rows one after another; `slots` is an open-addressing hash table of their indexes, -1 where empty. Rows
-are compared by all their items, so two different rows never share an index.
+A *row set* numbers rows of integers in the order of their first occurrence. `rows` has the rows, and `slots` has their
+numbers, at positions that depend on their hashes:
+
+    rows   [[4, 7], [5, 7]]
+    slots  [EMPTY, 1, EMPTY, 0]
+
+Rows are compared item by item, not only by hash. So two different states never count as one.
+
+A *map* has two arrays of equal length: `values[slot]` belongs to `keys[slot]`. Keys are int64, and not negative.
+
+No function here grows a table. The caller must keep a slot free, or probing never ends.
 """
 
 import numpy as np
@@ -9,12 +18,45 @@ import numpy as np
 from raftproof.engine.jit.kernel import inline, kernel
 
 EMPTY = -1
+"""Marks a free slot. It is also the result of `map_get` for an absent key."""
+
+LOW_32 = 0xFFFFFFFF
+"""Extracts `low` from a packed pair `(high << 32) | low`."""
+
+MAX_LOAD_PERCENT = 60
+"""A table grows when more of its slots are taken: linear probing is slow in a table that is nearly full."""
+
+
+# Rows
 
 
 @inline
-def mixed(value):
-    """Scatter the bits of a 64-bit number (the finaliser of MurmurHash3)."""
-    value = np.uint64(value)
+def copy_row(row, target):
+    """Copy a row to the start of another. For so few numbers, a loop is faster than a slice."""
+    for position in range(row.size):
+        target[position] = row[position]
+
+
+@inline
+def compare_rows(row, other, length):
+    """Compare the first `length` items; return a negative number, 0 or a positive one for less, equal or greater."""
+    for position in range(length):
+        if row[position] != other[position]:
+            return row[position] - other[position]
+    return 0
+
+
+# Hashes
+
+
+@inline
+def hash_row(row, length):
+    """Return a 64-bit hash of the first `length` items. All its bits are usable."""
+    value = np.uint64(0x9E3779B97F4A7C15)
+    for position in range(length):
+        value = (value ^ np.uint64(row[position])) * np.uint64(0x9FB21C651E98DF25)
+        value ^= value >> np.uint64(29)
+    # The finaliser of MurmurHash3.
     value ^= value >> np.uint64(33)
     value *= np.uint64(0xFF51AFD7ED558CCD)
     value ^= value >> np.uint64(33)
@@ -23,41 +65,36 @@ def mixed(value):
 
 
 @inline
-def hash_of(row, start, stop):
-    value = np.uint64(0x9E3779B97F4A7C15)
-    for position in range(start, stop):
-        value = (value ^ np.uint64(row[position])) * np.uint64(0x9FB21C651E98DF25)
-        value ^= value >> np.uint64(29)
-    return mixed(value)
-
-
-@inline
-def scattered(key):
-    """Return a cheap hash of a 64-bit number; only the upper half is good, as `home_of` needs."""
+def hash_key(key):
+    """Return a cheap hash of an int64. Only its upper half is usable, which is enough for `home_slot`."""
     return np.uint64(key) * np.uint64(0x9E3779B97F4A7C15)
 
 
 @inline
-def home_of(value, size):
-    """Return the home slot of a hash in a table of `size` slots."""
-    return np.int64(((value >> np.uint64(32)) * np.uint64(size)) >> np.uint64(32))
+def home_slot(hash_value, size):
+    """Return the slot at which probing starts, in a table of `size` slots."""
+    # Scale the upper half of the hash to the size. This needs no division, and the size need not be a power of two.
+    return np.int64(((hash_value >> np.uint64(32)) * np.uint64(size)) >> np.uint64(32))
+
+
+# Row sets
 
 
 @inline
-def same(rows, index, row, start):
-    """Return whether the row at `index` equals the items of `row` from `start` on."""
+def is_row(rows, number, row):
+    """Return whether `row` starts with `rows[number]`. It may have more items, which do not count."""
     for position in range(rows.shape[1]):
-        if rows[index, position] != row[start + position]:
+        if rows[number, position] != row[position]:
             return False
     return True
 
 
 @inline
-def find_row(rows, slots, row, value):
-    """Return the index of a row, or ~slot for its free slot. `value` is its hash."""
-    slot = home_of(value, slots.size)
+def find_row(rows, slots, row, row_hash):
+    """Return the number of a row; if it is absent, the negative `~slot` for the slot where it belongs."""
+    slot = home_slot(row_hash, slots.size)
     while slots[slot] != EMPTY:
-        if same(rows, slots[slot], row, 0):
+        if is_row(rows, slots[slot], row):
             return np.int64(slots[slot])
         slot += 1
         if slot == slots.size:
@@ -66,33 +103,36 @@ def find_row(rows, slots, row, value):
 
 
 @inline
-def put_row(rows, slots, count, row, value):
-    """Return the index of a row; `count` if it was added. `value` is its hash."""
-    index = find_row(rows, slots, row, value)
-    if index >= 0:
-        return index
-    slots[~index] = count
+def intern_row(rows, slots, count, row, row_hash):
+    """Return the number of a row in a set of `count` rows. A new one gets the number `count`; the caller counts it."""
+    number = find_row(rows, slots, row, row_hash)
+    if number >= 0:
+        return number
+    slots[~number] = count
     for position in range(rows.shape[1]):
         rows[count, position] = row[position]
     return np.int64(count)
 
 
 @kernel
-def fill_slots(rows, slots, count):
-    """Insert the first `count` rows into empty slots."""
-    for index in range(count):
-        slot = home_of(hash_of(rows[index], 0, rows.shape[1]), slots.size)
+def rehash_rows(rows, slots, count):
+    """Enter the first `count` rows into new slots, which are all EMPTY."""
+    for number in range(count):
+        slot = home_slot(hash_row(rows[number], rows.shape[1]), slots.size)
         while slots[slot] != EMPTY:
             slot += 1
             if slot == slots.size:
                 slot = 0
-        slots[slot] = index
+        slots[slot] = number
+
+
+# Maps
 
 
 @inline
-def get(keys, values, key):
-    """Return the value of a key (never negative), EMPTY if it is absent."""
-    slot = home_of(scattered(key), keys.size)
+def map_get(keys, values, key):
+    """Return the value of a key, EMPTY if it is absent."""
+    slot = home_slot(hash_key(key), keys.size)
     while keys[slot] != EMPTY:
         if keys[slot] == key:
             return values[slot]
@@ -103,8 +143,9 @@ def get(keys, values, key):
 
 
 @kernel
-def put(keys, values, key, value):
-    slot = home_of(scattered(key), keys.size)
+def map_put(keys, values, key, value):
+    """Add a key, which must be absent."""
+    slot = home_slot(hash_key(key), keys.size)
     while keys[slot] != EMPTY:
         slot += 1
         if slot == keys.size:
@@ -114,34 +155,8 @@ def put(keys, values, key, value):
 
 
 @kernel
-def move_entries(old_keys, old_values, keys, values):
+def rehash_map(old_keys, old_values, keys, values):
+    """Copy all entries of a map into an empty, larger one."""
     for slot in range(old_keys.size):
         if old_keys[slot] != EMPTY:
-            put(keys, values, old_keys[slot], old_values[slot])
-
-
-WORD = 64
-
-
-@inline
-def lowest_bit(word):
-    """Return the position of the lowest set bit of a word, which must not be 0."""
-    return count_bits((word & (~word + np.uint64(1))) - np.uint64(1))
-
-
-@inline
-def count_bits(word):
-    word = word - ((word >> np.uint64(1)) & np.uint64(0x5555555555555555))
-    word = (word & np.uint64(0x3333333333333333)) + ((word >> np.uint64(2)) & np.uint64(0x3333333333333333))
-    word = (word + (word >> np.uint64(4))) & np.uint64(0x0F0F0F0F0F0F0F0F)
-    return np.int64((word * np.uint64(0x0101010101010101)) >> np.uint64(56))
-
-
-@inline
-def has_bit(row, bit):
-    return (row[bit // WORD] >> np.uint64(bit % WORD)) & np.uint64(1) != 0
-
-
-@inline
-def add_bit(row, bit):
-    row[bit // WORD] |= np.uint64(1) << np.uint64(bit % WORD)
+            map_put(keys, values, old_keys[slot], old_values[slot])

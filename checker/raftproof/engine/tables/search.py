@@ -1,13 +1,23 @@
-"""The common parts of the searches in compiled code."""
+"""The part that the exact and the covering search share: expanding a batch of states on several threads.
 
+Both searches go level by level. They cut a level into *batches*, and a batch into up to `CHUNKS` *chunks*. For each
+batch:
+
+1. *Expand*: each chunk is the task of one thread, which writes its successors to the chunk's own buffer.
+2. *Absorb*: each shard of the visited states is the task of one thread, which takes its part of every buffer.
+3. *Resolve*: one thread computes the table entries that were missing (see `miss_kernels`).
+4. The states that were deferred because of these entries are the next batch, until none is left.
+
+The numbers of chunks and shards are constants, and a shard reads the buffers in a fixed order. So the order of states,
+and with it every figure and counterexample, is the same for any number of threads.
+"""
+
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from contextlib import closing
-from functools import reduce
-from hashlib import blake2b
-from typing import Any, NamedTuple, TypeVar
+from typing import Generic, NamedTuple, Protocol, TypeVar
 
-import msgspec
 import numpy as np
 
 from raftproof.budget import Budget, available_cores
@@ -23,11 +33,12 @@ from raftproof.engine.result import Counterexample, Event
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.symmetry import Symmetry
-from raftproof.engine.tables import kernels
-from raftproof.engine.tables.columns import Array, IntegerMap, waiting
+from raftproof.engine.tables.columns import Array
+from raftproof.engine.tables.combinations import Combinations
 from raftproof.engine.tables.evaluator import CombinationEvaluator
-from raftproof.engine.tables.kernels import MOVE, CacheMisses
-from raftproof.engine.tables.row_kernels import EMPTY, fill_slots
+from raftproof.engine.tables.kernels import OVERFLOWED, SUCCESSOR_COUNT
+from raftproof.engine.tables.miss_kernels import DEFERRED_COUNT, CacheMisses
+from raftproof.engine.tables.misses import deferred_items
 from raftproof.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.model import Property, System, Value
 
@@ -35,118 +46,62 @@ T = TypeVar("T")
 R = TypeVar("R")
 
 CHUNKS = 8
-"""Chunks of states per batch; a chunk is the work of one thread."""
+"""Chunks per batch, and so the largest useful number of threads."""
 
 
 class Threads:
-    """A pool of `workers` threads (None: one per core). Compiled code runs without the interpreter's lock."""
+    """A pool of `workers` threads (None: one per core). Compiled kernels run without the interpreter's lock."""
 
     def __init__(self, workers: int | None) -> None:
         self._workers = min(workers or available_cores(), CHUNKS)
         self._executor = ThreadPoolExecutor(self._workers)
 
-    def each(self, items: Sequence[T], task: Callable[[T], R]) -> list[R]:
-        """Return the results of a task for each item, computed on all threads."""
+    def map(self, task: Callable[[T], R], items: Sequence[T]) -> list[R]:
+        """Return the result of a task for each item. When this returns or raises, no task is running."""
         if self._workers == 1 or len(items) <= 1 or IS_INTERPRETED.get():
             return [task(item) for item in items]
-        tasks = [self._executor.submit(task, item) for item in items]
+        futures = [self._executor.submit(task, item) for item in items]
         try:
-            return [running.result() for running in tasks]
+            return [future.result() for future in futures]
         finally:
-            # Wait even after an exception: threads may still be changing the tables.
-            for running in tasks:
-                running.cancel()
-            wait(tasks)
+            # Wait even after an exception: the figures are read from tables that the threads may still be changing.
+            for future in futures:
+                future.cancel()
+            wait(futures)
 
     def close(self) -> None:
         self._executor.shutdown(wait=False, cancel_futures=True)
 
 
-class Combinations:
-    """Numbers all known combinations of process states and ghost, each under its least name."""
-
-    def __init__(self, symmetry: Symmetry, tables: Tables) -> None:
-        self._symmetry, self._tables = symmetry, tables
-        width = len(symmetry.permutations[0]) + 1
-        self._rows: Array = np.zeros((256, width), np.int32)
-        self._slots: Array = np.full(1024, EMPTY, np.int32)
-        self._ties: Array = np.zeros(256, np.int32)
-        self._moves = IntegerMap(np.int64)
-        self._counts = np.zeros(2, np.int64)
-        self._scratch = np.zeros((3, width), np.int32)
-        tables.answers[MOVE] = self._answer
-
-    def __len__(self) -> int:
-        return int(self._counts[0])
-
-    @property
-    def rows(self) -> Array:
-        """Nodes by pid and ghost of every combination."""
-        return self._rows[: len(self)]
-
-    @property
-    def ties(self) -> Array:
-        """For each combination, the number of renamings that do not change it."""
-        return self._ties[: len(self)]
-
-    def fingerprints(self) -> bytes:
-        """Return a hash of each combination, equal in all processes and for all its renamings, and their number."""
-        encode, tables = msgspec.msgpack.Encoder(order="deterministic", enc_hook=repr).encode, self._tables
-        nodes, ghosts = (
-            np.frombuffer(b"".join(blake2b(encode(value), digest_size=8).digest() for value in each.values), "<u8")
-            for each in (tables.nodes, tables.ghosts)
-        )
-        renamings = len(self._symmetry.permutations)
-        hashes = (
-            nodes[tables.renamed_nodes.array[self.rows[:, :-1], renaming]].sum(axis=1)
-            + ghosts[tables.renamed_ghosts.array[self.rows[:, -1], renaming]]
-            for renaming in range(renamings)
-        )
-        return np.stack([reduce(np.minimum, hashes), (renamings // self.ties).astype("<u8")], axis=1).tobytes()
-
-    def number(self, row: Sequence[int]) -> int:
-        """Return the number of the least renaming of a combination."""
-        self._make_room()
-        found = kernels.enter(self._tables.local(), self.arrays(), np.array(row, np.int32))
-        return int(found) >> kernels.RENAMING_BITS
-
-    def arrays(self) -> kernels.Combinations:
-        moves = self._moves
-        return kernels.Combinations(
-            self._rows, self._slots, self._ties, moves.keys, moves.values, self._counts, self._scratch
-        )
-
-    def _answer(self, moves: Array) -> None:
-
-        def enter(moves: Array, first: int, questions: CacheMisses) -> int:
-            return int(kernels.enter_moves(moves, first, self._tables.local(), self.arrays(), questions))
-
-        self._tables.enter_all(moves, enter, self._make_room)
-
-    def _make_room(self, _: int = 0) -> None:
-        combinations = len(self)
-        if combinations >= len(self._rows):
-            self._rows.resize((2 * len(self._rows), self._rows.shape[1]), refcheck=False)
-            self._ties.resize(2 * len(self._ties), refcheck=False)
-        if combinations * 10 >= self._slots.size * 6:
-            self._slots = np.full(2 * self._slots.size, EMPTY, np.int32)
-            fill_slots(self._rows, self._slots, combinations)
-        self._moves.count = int(self._counts[1])
-        self._moves.reserve()
-
-
 class Chunk(NamedTuple):
-    """States of one shard, by number."""
+    """Some states of one shard."""
 
     shard: int
     states: Array
+    """int64[]: their numbers in the shard."""
 
 
-class CompiledSearch:
-    """The common part of the exact and the covering `Engine`.
+class Successors(Protocol):
+    """The buffer for the successors of one chunk. Each search has its own record, with these fields and more."""
 
-    Subclasses define how to expand a chunk, how to keep the states found, and what to do about a broken step.
-    """
+    @property
+    def sources(self) -> Array:
+        """[successor] -> a number for its predecessor. The successors of one state are adjacent."""
+
+    @property
+    def counts(self) -> Array:
+        """[SUCCESSOR_COUNT or OVERFLOWED]. There is one successor for each transition."""
+
+    @property
+    def misses(self) -> CacheMisses:
+        """The deferred items are states of the chunk."""
+
+
+Buffer = TypeVar("Buffer", bound=Successors)
+
+
+class CompiledSearch(ABC, Generic[Buffer]):
+    """The common part of the exact and the covering `Engine`. Subclasses define how states are stored."""
 
     mode: str
 
@@ -158,18 +113,20 @@ class CompiledSearch:
         self.budget = Budget(options.limits, options.progress)
         self.growth = GrowthDetector(self.semantics, options.limits)
         self.tables = Tables(self.semantics, self.symmetry, self.monitor)
-        self.combinations = Combinations(self.symmetry, self.tables)
-        self.transitions = self.depth = self.stuck = 0
+        self.combinations = Combinations(self.tables)
+        self.transitions = 0
+        self.depth = 0
+        self.stuck = 0
         self.limit: str | None = None
         self.visited_all = False
         self.counterexample: Counterexample | None = None
         self.inconclusive_reason: str | None = None
         self._processes = len(system.processes)
-        self._judge = CombinationEvaluator(self.tables, self.monitor)
+        self._evaluator = CombinationEvaluator(self.tables, self.monitor)
         self._threads = Threads(options.workers)
-        self._outputs: list[Any] = []
+        self._outputs: list[Buffer] = []  # one for each chunk of a batch; all batches reuse them
         self._compilation = Compilation(self.mode, self.budget)
-        with interpreting():
+        with interpreting():  # a small search should not have to load machine code
             self._prepare(system)
 
     def run(self) -> None:
@@ -180,17 +137,11 @@ class CompiledSearch:
         with self._compilation.running(), closing(self._threads):
             self._search()
 
-    def _search(self) -> None:
-        raise NotImplementedError
-
-    def _prepare(self, system: System) -> None:
-        """Create the tables of this kind of search."""
-        raise NotImplementedError
+    # Results; `Engine` documents them
 
     @property
     def local_tuples(self) -> int:
-        """Number of distinct combinations of process states and ghost, including renamings."""
-        return int((len(self.symmetry.permutations) // self.combinations.ties).sum())
+        return int(self.combinations.orbit_sizes.sum())
 
     @property
     def uses_symmetry(self) -> bool:
@@ -218,6 +169,34 @@ class CompiledSearch:
     def answers(self) -> Answers:
         return self.tables.calls()
 
+    # Defined by each search
+
+    @abstractmethod
+    def _prepare(self, system: System) -> None:
+        """Create the tables of this kind of search, and `_outputs`."""
+
+    @abstractmethod
+    def _search(self) -> None:
+        """Explore, and set the results."""
+
+    @abstractmethod
+    def _new_output(self, size: int) -> Buffer:
+        """Return a buffer with room for `size` successors."""
+
+    @abstractmethod
+    def _expander(self) -> Callable[[Chunk, Buffer], None]:
+        """Return a function that writes the successors of a chunk to a buffer. Several threads call it at once."""
+
+    @abstractmethod
+    def _absorb(self, outputs: list[Buffer]) -> None:
+        """Store the new states among the successors."""
+
+    @abstractmethod
+    def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
+        """Set the counterexample. The violating step is possible in one of the deferred states."""
+
+    # Used by each search
+
     def _initial_combination(self) -> int:
         initial = self.semantics.initial()
         self.symmetry.verify_initial(initial)
@@ -227,64 +206,60 @@ class CompiledSearch:
     def _initial_messages(self) -> list[int]:
         return [self.tables.message(envelope) for envelope in self.semantics.initial_messages]
 
-    def _expand_batch(self, batch: list[Chunk]) -> None:
-        """Expand states and keep the new ones; repeat for states that had to wait for answers."""
+    def _explore_batch(self, batch: list[Chunk]) -> None:
+        """Expand, absorb and resolve, until every state of the batch is expanded or there is a counterexample."""
         self.tables.depth = self.depth + 1
         while batch and not self.counterexample:
             outputs = self.expand(batch)
-            self.transitions += sum(int(output.counts[1]) for output in outputs)
+            deferred = []
             for chunk, output in zip(batch, outputs, strict=True):
-                sources = output.sources[: output.counts[0]]  # equal ones are adjacent
-                moving = np.count_nonzero(sources[1:] != sources[:-1]) + bool(len(sources))
-                self.stuck += int(len(chunk.states) - output.questions.counts[1] - moving)
+                self.transitions += int(output.counts[SUCCESSOR_COUNT])
+                self.stuck += count_stuck(chunk, output)
+                if output.misses.counts[DEFERRED_COUNT]:
+                    deferred.append(Chunk(chunk.shard, deferred_items(output.misses)))
             self._absorb(outputs)
-            batch = [
-                Chunk(chunk.shard, waiting(output.questions))
-                for chunk, output in zip(batch, outputs, strict=True)
-                if output.questions.counts[1]
-            ]
             try:
-                self.tables.answer(output.questions for output in outputs)
+                self.tables.resolve(output.misses for output in outputs)
             except BrokenStepError as error:
-                self._found_step(error, batch)
+                self._report_broken_step(error, deferred)
+            batch = deferred
 
-    def expand(self, batch: list[Chunk]) -> list[Any]:
-        """Return the successors of the states of each chunk."""
+    def expand(self, batch: list[Chunk]) -> list[Buffer]:
+        """Return the successors of each chunk. The next call overwrites them."""
         self._compilation.advance()
-        expand = self._expansion()
+        expand = self._expander()
 
         def expand_chunk(number: int) -> None:
-            while True:
-                output = self._outputs[number]
-                expand(batch[number], output)
-                if not output.counts[2]:
-                    return
-                self._outputs[number] = self._new_output(2 * len(output[0]))
+            expand(batch[number], self._outputs[number])
+            # A kernel cannot grow its buffer. Expanding changes no table, so it can simply start again.
+            while self._outputs[number].counts[OVERFLOWED]:
+                self._outputs[number] = self._new_output(2 * len(self._outputs[number].sources))
+                expand(batch[number], self._outputs[number])
 
-        self._threads.each(range(len(batch)), expand_chunk)
+        self._threads.map(expand_chunk, range(len(batch)))
         return self._outputs[: len(batch)]
 
-    def _expansion(self) -> Callable[[Chunk, Any], None]:
-        """Return a function that writes the successors of a chunk to an output."""
-        raise NotImplementedError
+    def _report(self, name: str, candidates: Iterable[list[Event]]) -> None:
+        """Shrink the first candidate that violates a property, and record it as the counterexample.
 
-    def _new_output(self, rows: int) -> Any:
-        raise NotImplementedError
-
-    def _absorb(self, outputs: list[Any]) -> None:
-        raise NotImplementedError
-
-    def _found_step(self, error: BrokenStepError, waiting: list[Chunk]) -> None:
-        """Find a waiting state in which the violating step is possible."""
-        raise NotImplementedError
-
-    def _found(self, name: str, candidates: Iterable[list[Event]]) -> None:
-        """Record the first behaviour that violates a property, perhaps with other names, as the counterexample."""
+        The search knows its states only up to symmetry, and the property may be violated under other names only. So
+        each candidate is tried under every permutation.
+        """
         for events in candidates:
-            for names in self.symmetry.permutations:
-                named = [self.symmetry.event(event, names) for event in events]
-                found = shrink_behaviour(self.semantics, self.monitor.properties, name, named)
-                if found is not None:
-                    self.counterexample = counterexample(self.semantics, name, found)
+            for permutation in self.symmetry.permutations:
+                permuted = [self.symmetry.event(event, permutation) for event in events]
+                shrunk = shrink_behaviour(self.semantics, self.monitor.properties, name, permuted)
+                if shrunk is not None:
+                    self.counterexample = counterexample(self.semantics, name, shrunk)
                     return
         raise RuntimeError(f"the behaviour found to violate {name!r} does not: this is a bug in the checker")
+
+
+def count_stuck(chunk: Chunk, output: Successors) -> int:
+    """Return the number of states in a chunk that were expanded, and have no successor."""
+    expanded = len(chunk.states) - int(output.misses.counts[DEFERRED_COUNT])
+    sources = output.sources[: output.counts[SUCCESSOR_COUNT]]
+    if len(sources) == 0:
+        return expanded
+    distinct_sources = 1 + int(np.count_nonzero(sources[1:] != sources[:-1]))
+    return expanded - distinct_sources

@@ -1,45 +1,63 @@
-"""Results of the model's Python functions as numbers, for compiled code, which asks for missing ones.
+"""Calls the model's Python functions, and stores their results as numbers.
 
-A *node* is a process in one of its states. With symmetry, every value is numbered together with all its renamings, and
-every step is also executed under renamings. If the results differ, the model is not symmetric, which is an error.
+The package's docstring defines node, message, step, ghost and notice; `kernels.LocalArrays` documents the arrays.
+
+A step enters the tables in three stages, each only when a search needs it:
+
+1. It is *executed* (`Tables.step`), and gets a number and a notice.
+2. The scenario sees its notice together with a ghost, and allows or forbids it (`Tables.next_ghost`).
+3. Once it is allowed somewhere, the properties of steps see it, and its *outcome* gets numbers: the next node and the
+   sent messages (`Tables.outcome`).
+
+So a step that the scenario always forbids is never a violation, even if it raises, and the states behind it never
+count.
+
+With symmetry, every value is numbered together with all its permutations, so that a kernel can permute it by a lookup.
+The model's symmetry is not trusted: every step is executed again under the permutations `Symmetry.step_probes`. If the
+results do not match, that is a ModelError.
 """
 
 from collections.abc import Callable, Iterable
 from functools import cache
-from typing import NamedTuple, NoReturn
+from typing import NamedTuple, NoReturn, TypeVar
 
 import numpy as np
 
 from raftproof.engine.audit.determinism import Answers, Observation
-from raftproof.engine.covering.kernels import Mail
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics, ghost_after
-from raftproof.engine.symmetry import Symmetry, compose
-from raftproof.engine.tables import kernels
-from raftproof.engine.tables.columns import (
-    Array,
-    Column,
-    ExactInterner,
-    IntegerMap,
-    Interner,
-    by_kind,
-    questions,
-    waiting,
-    with_room,
+from raftproof.engine.symmetry import Permutation, Symmetry, compose
+from raftproof.engine.tables.columns import Array, Column, ExactInterner, IntegerMap, Interner, with_room
+from raftproof.engine.tables.kernels import (
+    AFTER,
+    DISABLED,
+    FIRST_SEND,
+    FORBIDDEN_GHOST,
+    HAS_OUTCOME,
+    NO_NOTICE,
+    NOTICE,
+    PID,
+    SEND_COUNT,
+    STEP_COLUMNS,
+    UNKNOWN,
+    LocalArrays,
 )
-from raftproof.engine.tables.kernels import JUDGE, OBSERVE, OPEN, REACT, CacheMisses
-from raftproof.engine.tables.row_kernels import WORD
+from raftproof.engine.tables.miss_kernels import MISS_DELIVERY, MISS_GHOST, MISS_INPUTS, MISS_OUTCOME, CacheMisses
+from raftproof.engine.tables.misses import deferred_items, keys_by_kind, new_misses
+from raftproof.engine.tables.row_kernels import EMPTY, LOW_32
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Envelope, Network, NoticingScenario, Step, Value
 from raftproof.model.properties import RAISED
 from raftproof.model.system import noticing
 
-FORBIDDEN = 2**31 - 2
-"""Takes the place of the ghost after a step that the scenario forbids."""
+T = TypeVar("T")
+
+Resolver = Callable[[Array], None]
+"""Computes the entries for the missed keys of one kind."""
 
 
-class Executed(NamedTuple):
-    """One executed step of a process."""
+class ExecutedStep(NamedTuple):
+    """A step as values of the model, in the order in which scenarios and properties take them."""
 
     pid: int
     before: Value
@@ -48,96 +66,108 @@ class Executed(NamedTuple):
 
 
 class BrokenStepError(Exception):
-    """Raised when a step breaks a property or raises. `node` took `input`."""
+    """The step in which `node` takes `input` violates the property `name`, or raises.
+
+    The tables do not know global states. The search catches this error, and finds a path to the step.
+    """
 
     def __init__(self, name: str, node: int, input: Value) -> None:
         super().__init__(name)
-        self.name, self.node, self.input = name, node, input
+        self.name = name
+        self.node = node
+        self.input = input
 
 
 class Tables:
-    """All known facts about a system's processes.
-
-    `depth` is the current depth of the search. `answers` holds a function for each kind of question; other tables add
-    theirs.
-    """
+    """All known facts about the single processes of a system. Owns the `LocalArrays`."""
 
     def __init__(self, semantics: Semantics, symmetry: Symmetry, monitor: Monitor) -> None:
-        self.semantics, self.symmetry, self.monitor = semantics, symmetry, monitor
-        self.depth = 0
-        self.steps_that_move = self.ghosts_that_change = 0
-        self.nodes: Interner[tuple[int, Value]] = Interner()
-        self.ghosts: Interner[Value] = Interner()
-        self.messages: Interner[Envelope] = Interner()
-        self.notices: Interner[Value] = ExactInterner()
-        self._inputs: list[Value] = []
-        self._examples: list[int] = []
-        self._probes = [0, *symmetry.step_probes]
-        self._renamed_input = {first: cache(symmetry.value) for first in semantics.same_process}
-        self._renamings = len(symmetry.permutations)
-        self._step_numbers: dict[tuple[int, Value], int] = {}
-        self._scenario = semantics.system.scenario
-        self._noticed: dict[int, list[Value | None]] = {}
-        self._raising: set[int] = set()  # steps; each is a violation as soon as the scenario allows it
-        self._allowed: dict[tuple[int, int], bool] = {}
-        self._input_starts, self.input_counts = Column(fill=kernels.UNKNOWN), Column()
-        self._input_steps = Column()
-        self._reactions: Array = np.full((16, 16), kernels.UNKNOWN, np.int32)
-        self.places, self.receivers, self.senders = Column(), Column(), Column()
-        self.step_rows, self._sends, self.befores = Column(width=6), Column(), Column()
-        self.ghost_after = IntegerMap()
-        self.renamed_nodes, self.renamed_ghosts = Column(self._renamings), Column(self._renamings)
-        self.renamed_messages = Column(self._renamings)
-        self._messages_to = [0] * len(semantics.system.processes)
-        self.answers: dict[int, Callable[[Array], None]] = {
-            OPEN: for_each(self._open),
-            REACT: for_each(self._react),
-            OBSERVE: for_each(self._observe),
-            JUDGE: for_each(self._judge),
+        self.semantics = semantics
+        self.symmetry = symmetry
+        self.monitor = monitor
+        self.depth = 0  # set by the search: the depth at which a new step counts as a witness
+        self.resolvers: dict[int, Resolver] = {  # by kind of miss; other tables add theirs
+            MISS_INPUTS: for_each(self._compute_inputs),
+            MISS_DELIVERY: for_each(self._compute_delivery),
+            MISS_GHOST: for_each(self._compute_ghost),
+            MISS_OUTCOME: for_each(self._compute_outcome),
         }
+        permutation_count = len(symmetry.permutations)
+        self._probes = [0, *symmetry.step_probes]  # the permutations under which each step is executed
+        self._permute_input = {first: cache(symmetry.value) for first in semantics.same_process}
+
+        # By node.
+        self.nodes: Interner[tuple[int, Value]] = Interner()
+        self.permuted_nodes = Column(permutation_count)
+        self._input_starts = Column(fill=UNKNOWN)
+        self.input_counts = Column()
+        self._input_steps = Column()
+        self._deliveries: Array = np.full((16, 16), UNKNOWN, np.int32)
+
+        # By message.
+        self.messages: Interner[Envelope] = Interner()
+        self.permuted_messages = Column(permutation_count)
+        self.places = Column()
+        self.receivers = Column()
+        self.senders = Column()
+        self._place_counts = [0] * len(semantics.system.processes)  # by receiver
+
+        # By step.
+        self._step_numbers: dict[tuple[int, Value], int] = {}  # (node, input) -> step, or DISABLED
+        self.step_rows = Column(width=STEP_COLUMNS)
+        self.befores = Column()  # the node that takes the step
+        self._inputs: list[Value] = []
+        self._sends = Column()
+        self._raising: set[int] = set()  # each is a violation as soon as the scenario allows it
+        self.state_changes = 0  # the number of outcomes in which the node changes
+
+        # By ghost, and by notice.
+        self._scenario = semantics.system.scenario
+        self.ghosts: Interner[Value] = Interner()
+        self.permuted_ghosts = Column(permutation_count)
+        self.next_ghosts = IntegerMap()
+        self.ghost_changes = 0  # the number of entries of `next_ghosts` in which the ghost changes
+        self.notices: Interner[Value] = ExactInterner()
+        self._examples: list[int] = []  # notice -> its first step, which the scenario sees in place of all
+        self._probed_notices: dict[int, list[Value | None]] = {}  # example -> its notice under each probe
+        self._allowed: dict[tuple[int, int], bool] = {}  # the results of `allows`
 
     @property
     def local_transitions(self) -> int:
         return len(self._step_numbers)
 
-    def local(self) -> kernels.Local:
-        """Return the tables for compiled code; valid until the next question is answered."""
-        self._reactions = with_room(self._reactions, len(self.nodes), self.most_places, fill=kernels.UNKNOWN)
-        return kernels.Local(
-            self._input_starts.array,
-            self.input_counts.array,
-            self._input_steps.array,
-            self._reactions,
-            self.places.array,
-            self.receivers.array,
-            self.step_rows.array,
-            self._sends.array,
-            self.ghost_after.keys,
-            self.ghost_after.values,
-            FORBIDDEN,
-            self.renamed_nodes.array,
-            self.renamed_ghosts.array,
-            np.array(self.symmetry.permutations, np.int32),
+    @property
+    def max_places(self) -> int:
+        """The largest number of known messages to one process."""
+        return max(self._place_counts)
+
+    def arrays(self) -> LocalArrays:
+        """Return the arrays for kernels; valid until the next miss is resolved."""
+        self._deliveries = with_room(self._deliveries, len(self.nodes), self.max_places, fill=UNKNOWN)
+        return LocalArrays(
+            input_starts=self._input_starts.array,
+            input_counts=self.input_counts.array,
+            input_steps=self._input_steps.array,
+            deliveries=self._deliveries,
+            places=self.places.array,
+            receivers=self.receivers.array,
+            steps=self.step_rows.array,
+            sends=self._sends.array,
+            ghost_keys=self.next_ghosts.keys,
+            ghost_values=self.next_ghosts.values,
+            permuted_nodes=self.permuted_nodes.array,
+            permuted_ghosts=self.permuted_ghosts.array,
+            permutations=np.array(self.symmetry.permutations, np.int32),
         )
 
-    def executed(self, number: int, renaming: int = 0) -> Executed:
-        """Return a step, or its renaming. Only `semantics` stores the results of steps."""
-        return self._execute(self.befores.array[number], self._inputs[number], renaming)
-
-    def _execute(self, node: int, input: Value, renaming: int) -> Executed:
-        pid, before = self.nodes.values[self.renamed_nodes.array[node, renaming]]
-        rename = self._renamed_input[self.semantics.same_process[pid]]
-        given = rename(input, self.symmetry.permutations[renaming]) if renaming else input
-        return Executed(pid, before, given, self.semantics.step(pid, before, given))  # type: ignore[arg-type]
-
-    # Numbers
+    # From values to numbers
 
     def node(self, pid: int, state: Value) -> int:
         if (pid, state) not in self.nodes:
             first = len(self.nodes)
-            self.number_orbit(self.nodes, self.renamed_nodes, (pid, state), self._rename_node)
-            for renamed in self.nodes.values[first:]:
-                self.semantics.add_state(*renamed)
+            self.number_orbit(self.nodes, self.permuted_nodes, (pid, state), self._permute_node)
+            for new in self.nodes.values[first:]:
+                self.semantics.add_state(*new)
             self._input_starts.reserve(len(self.nodes))
             self.input_counts.reserve(len(self.nodes))
         return self.nodes.number((pid, state))
@@ -145,289 +175,321 @@ class Tables:
     def ghost(self, ghost: Value) -> int:
         if ghost not in self.ghosts:
             first = len(self.ghosts)
-            self.number_orbit(self.ghosts, self.renamed_ghosts, ghost, self.symmetry.value)
-            for renamed in self.ghosts.values[first:]:
-                self.semantics.ghosts.add(renamed)
+            self.number_orbit(self.ghosts, self.permuted_ghosts, ghost, self.symmetry.value)
+            for new in self.ghosts.values[first:]:
+                self.semantics.ghosts.add(new)
         return self.ghosts.number(ghost)
 
     def message(self, envelope: Envelope) -> int:
         if envelope not in self.messages:
             first = len(self.messages)
-            self.number_orbit(self.messages, self.renamed_messages, envelope, self.symmetry.envelope)
-            for renamed in self.messages.values[first:]:
-                self.semantics.add_message(renamed)
-                to, sender, _ = renamed
-                self.places.append(self._messages_to[to])
-                self._messages_to[to] += 1
-                self.receivers.append(to)
-                self.senders.append(sender)
+            self.number_orbit(self.messages, self.permuted_messages, envelope, self.symmetry.envelope)
+            for new in self.messages.values[first:]:
+                self.semantics.add_message(new)
+                self.places.append(self._place_counts[new.to])
+                self._place_counts[new.to] += 1
+                self.receivers.append(new.to)
+                self.senders.append(new.sender)
         return self.messages.number(envelope)
 
-    def _rename_node(self, node, permutation):  # type: ignore[no-untyped-def]
+    def _permute_node(self, node: tuple[int, Value], permutation: Permutation) -> tuple[int, Value]:
         pid, state = node
         return permutation[pid], self.symmetry.value(state, permutation)
 
-    def number_orbit(self, interner, column, value, rename) -> None:  # type: ignore[no-untyped-def]
-        """Number a value and all its renamings, and record how they are renamed into each other."""
-        first, permutations = len(interner), self.symmetry.permutations
-        orbit = [interner.number(value)]
-        orbit += [interner.number(rename(value, permutation)) for permutation in permutations[1:]]
-        if len(orbit) > 1 and rename(rename(value, permutations[1]), permutations[-1]) != rename(
-            value, compose(permutations[-1], permutations[1])
-        ):
-            raise ModelError(f"permute is not a permutation: renaming {value!r} twice leads to something else")
-        chosen = {number: position for position, number in reversed(list(enumerate(orbit)))}
-        for number in range(first, len(interner)):
-            column.append([orbit[product] for product in self.symmetry.products(chosen[number])])
-
-    # Queries of searches in Python
-
-    def input_steps(self, node: int) -> list[int]:
-        """Return the steps of a node's inputs."""
-        if self._input_starts.array[node] == kernels.UNKNOWN:
-            self._open(node)
-        first = self._input_starts.array[node]
-        return [int(step) for step in self._input_steps.array[first : first + self.input_counts.array[node]]]
-
-    def outcome(self, step: int) -> tuple[int, Array]:
-        """Return the node after an allowed step, and the messages that it sends. Raises BrokenStepError."""
-        if not self.step_rows.array[step, kernels.JUDGED]:
-            self._judge(step)
-        after, _, _, first, count, _ = self.step_rows.array[step].tolist()
-        return after, self._sends.array[first : first + count]
-
-    def observed(self, ghost: int, notice: int) -> int:
-        """Return the ghost after a step with this notice, or FORBIDDEN."""
-        key = ghost << 32 | notice
-        if self.ghost_after[key] < 0:
-            self._observe(key)
-        return self.ghost_after[key]
-
-    # Answers
-
-    def answer(self, asked: Iterable[CacheMisses]) -> None:
-        """Answer questions. Raises BrokenStepError for a violating step."""
-        for kind, about in by_kind(asked):
-            self.answers[kind](about)
-
-    def enter_all(
-        self, keys: Array, enter: Callable[[Array, int, CacheMisses], int], make_room: Callable[[int], None]
+    def number_orbit(
+        self, interner: Interner[T], permuted: Column, value: T, permute: Callable[[T, Permutation], T]
     ) -> None:
-        """Insert keys into another table, answering the questions that come up.
+        """Number a new value and all its permutations (its *orbit*), and append their rows to `permuted`."""
+        first = len(interner)
+        permutations = self.symmetry.permutations
+        orbit = [interner.number(value)]  # permutation -> the number of the permuted value
+        orbit += [interner.number(permute(value, permutation)) for permutation in permutations[1:]]
+        # The rows follow from `orbit` by composing permutations, without more calls of the model. That is right only if
+        # the model's `permute` respects composition, so test this for one pair.
+        if len(permutations) > 1:
+            in_two_steps = permute(permute(value, permutations[1]), permutations[-1])
+            in_one_step = permute(value, compose(permutations[-1], permutations[1]))
+            if in_two_steps != in_one_step:
+                raise ModelError(f"permute is not a permutation: renaming {value!r} twice leads to something else")
+        made_by: dict[int, int] = {}  # number -> the first permutation that gives it
+        for permutation, number in enumerate(orbit):
+            made_by.setdefault(number, permutation)
+        for number in range(first, len(interner)):
+            permuted.append([orbit[product] for product in self.symmetry.products(made_by[number])])
 
-        `enter(keys, first, questions)` inserts keys from `first` on, and returns how many are done when the table is
-        full. `make_room` then makes room for the next key.
-        """
-        while len(keys):
-            asked = questions(4 * len(keys), len(keys))
-            done = 0
-            while done < len(keys):
-                make_room(int(keys[done]))
-                done = enter(keys, done, asked)
-            self.answer([asked])
-            keys = waiting(asked)
+    # From numbers to values
 
-    def _open(self, node: int) -> None:
-        pid, state = self.nodes.values[node]
-        inputs = self.semantics.inputs(pid, state)
-        self.symmetry.verify_inputs(pid, state, inputs)
-        steps = [step for step in (self.step(node, input) for input in inputs) if step != kernels.DISABLED]
-        self._input_starts.array[node] = self._input_steps.count
-        self.input_counts.array[node] = len(steps)
-        for step in steps:
-            self._input_steps.append(step)
+    def combination(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
+        """Return the states of the processes and the ghost of a combination."""
+        *nodes, ghost = (int(number) for number in row)
+        return tuple(self.nodes.values[node][1] for node in nodes), self.ghosts.values[ghost]
 
-    def _react(self, key: int) -> None:
-        node, message = key >> 32, key & 0xFFFFFFFF
-        _, sender, content = self.messages.values[message]
-        step = self.step(node, Deliver(sender, content))
-        has_result = step != kernels.DISABLED and step not in self._raising
-        if has_result and self.semantics.system.network is Network.DUPLICATING:
-            _, before, _, done = self.executed(step)
-            if done.state == before and not done.sends and self.step_rows.array[step, kernels.NOTICE] < 0:
-                self._judge(step)
-                step = kernels.DISABLED
-        self._reactions[node, self.places.array[message]] = step
+    def executed(self, step: int, permutation: int = 0) -> ExecutedStep:
+        """Return a step, or a permutation of it. `semantics` caches the results, so the tables need not keep them."""
+        return self._execute(self.befores.array[step], self._inputs[step], permutation)
 
-    def _observe(self, key: int) -> None:
-        """Show a step to the scenario; with symmetry, its renamings too."""
-        ghost, example = key >> 32, self._examples[key & 0xFFFFFFFF]
-        after = self._ghost_of(self.ghosts.values[ghost], example, 0)
-        self.semantics.ghosts.add_after(self.ghosts.values[ghost], after)
-        for probe, renaming in enumerate(self.symmetry.step_probes, 1):
-            renamed = self.ghosts.values[self.renamed_ghosts.array[ghost, renaming]]
-            expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[renaming])
-            if self._ghost_of(renamed, example, probe) != expected:
-                self._refuse_scenario(self.executed(example))
-        self.ghost_after.add(key, FORBIDDEN if after is None else self.ghost(after))
-        self.ghosts_that_change += after not in (None, self.ghosts.values[ghost])
-
-    def _ghost_of(self, ghost: Value, number: int, probe: int) -> Value | None:
-        """Return the ghost after a step, as it is (probe 0) or under one of the probes."""
-        assert self._scenario is not None
-        if number in self._raising:
-            pid, before, input, _ = self.executed(number, self._probes[probe])
-            return None if noticing(self._scenario).forbids(ghost, pid, before, input) else ghost
-        if isinstance(self._scenario, NoticingScenario):
-            notice = self._noticed[number][probe]
-            return ghost if notice is None else ghost_after(self._scenario.update(ghost, notice))
-        return ghost_after(self._scenario.observe(ghost, *self.executed(number, self._probes[probe])))
-
-    def _refuse_scenario(self, executed: Executed) -> NoReturn:
-        self.symmetry.refuse(f"the scenario tells process {executed.pid} from others after {executed.input!r}")
-
-    def _judge(self, number: int) -> None:
-        """Judge an allowed step and its renamings, because a predicate may depend on process names.
-
-        The state after the step is numbered only now, so states behind forbidden steps never get numbers.
-        """
-        executed = self.executed(number)
-        if number in self._raising:
-            raise BrokenStepError(RAISED, self.node(executed.pid, executed.before), executed.input)
-        for pid, before, input, step in (executed, *(self.executed(number, probe) for probe in self._probes[1:])):
-            broken = self.monitor.broken_by_step(pid, before, input, step, self.depth)
-            if broken is not None:
-                raise BrokenStepError(broken, self.node(executed.pid, executed.before), executed.input)
-        pid, before, _, step = executed
-        sends = [self.message(envelope) for envelope in self.semantics.envelopes(pid, step.sends)]
-        after = self.node(pid, step.state)
-        self.steps_that_move += step.state != before
-        notice = self.step_rows.array[number, kernels.NOTICE]
-        self.step_rows.array[number] = (after, notice, True, self._sends.count, len(sends), pid)
-        for message in sends:
-            self._sends.append(message)
-
-    def step(self, node: int, input: Value) -> int:
-        """Execute a step, and check its renamings; return its number, or DISABLED."""
-        key = (node, input)
-        if key not in self._step_numbers:
-            pid, before = self.nodes.values[node]
-            step = self.semantics.step(pid, before, input)
-            if isinstance(step, Exception):
-                self._step_numbers[key] = self._add_raising_step(node, input)
-                return self._step_numbers[key]
-            renamed = [self._renamed(node, input, step, renaming) for renaming in self.symmetry.step_probes]
-            self._step_numbers[key] = kernels.DISABLED if step is None else len(self._inputs)
-            if step is not None:
-                self._add_step(node, [Executed(pid, before, input, step), *renamed])
-        return self._step_numbers[key]
-
-    def _renamed(self, node: int, input: Value, step: Step | None, renaming: int) -> Executed:
-        """Execute a renamed step. Raises ModelError if the result is not the renamed one."""
-        names = self.symmetry.permutations[renaming]
-        renamed = self._execute(node, input, renaming)
-        if isinstance(renamed.step, Exception) or not self.symmetry.is_renamed(step, names, renamed.step):
-            first, state = self.nodes.values[node]
-            self.symmetry.refuse(f"process {first} in {state!r} does with {input!r} other than its permutations")
-        return renamed
-
-    def _add_step(self, node: int, named: list[Executed]) -> None:
-        for pid, _, _, step in named:
-            self.semantics.envelopes(pid, step.sends)  # raises for an unknown receiver
-        self._inputs.append(named[0].input)
-        self.befores.append(node)
-        notice = -1 if self._scenario is None else self._notice_of(len(self._inputs) - 1, named)
-        self.step_rows.append((kernels.UNKNOWN, notice, False, 0, 0, named[0].pid))
-
-    def _add_raising_step(self, node: int, input: Value) -> int:
-        """Number a step that raised, with a notice of its own. Raises BrokenStepError if nothing can forbid it."""
-        if self._scenario is None:
-            raise BrokenStepError(RAISED, node, input)
-        number = self.befores.append(node)
-        self._inputs.append(input)
-        self._raising.add(number)
-        self._examples.append(number)
-        pid, _ = self.nodes.values[node]
-        self.step_rows.append((kernels.UNKNOWN, self.notices.number(object()), False, 0, 0, pid))
-        return number
-
-    def _notice_of(self, number: int, named: list[Executed]) -> int:
-        """Return the number of the scenario's notice of a step, -1 if it has none.
-
-        If a scenario does not define notices, every step has its own. Steps with the same notice must also share one
-        when renamed, because only one of them is shown to the scenario.
-        """
-        if not isinstance(self._scenario, NoticingScenario):
-            self._examples.append(number)
-            return self.notices.number(number)
-        noticed = [self._scenario.notice(*executed) for executed in named]
-        notice = -1 if noticed[0] is None else self.notices.number(noticed[0])
-        if notice == len(self._examples):
-            self._examples.append(number)
-            self._noticed[number] = noticed
-        expected = [None] * len(noticed) if notice < 0 else self._noticed[self._examples[notice]]
-        if noticed != expected:
-            self._refuse_scenario(named[0])
-        return notice
+    def _execute(self, node: int, input: Value, permutation: int) -> ExecutedStep:
+        """Execute a permuted step. Its `step` is None if the input is disabled, or the exception if it raises."""
+        pid, before = self.nodes.values[self.permuted_nodes.array[node, permutation]]
+        if permutation != 0:
+            permute = self._permute_input[self.semantics.same_process[pid]]
+            input = permute(input, self.symmetry.permutations[permutation])
+        return ExecutedStep(pid, before, input, self.semantics.step(pid, before, input))  # type: ignore[arg-type]
 
     def calls(self) -> Answers:
+        """Return the calls of the model that filled the tables, so that the audit can repeat them."""
         nodes = self.nodes.values
-        opened = np.flatnonzero(self._input_starts.array[: len(nodes)] != kernels.UNKNOWN)
-        is_entry = self.ghost_after.keys >= 0
+        with_inputs = np.flatnonzero(self._input_starts.array[: len(nodes)] != UNKNOWN)
         observations = []
-        for key, after in zip(self.ghost_after.keys[is_entry], self.ghost_after.values[is_entry], strict=True):
-            executed = self.executed(self._examples[int(key) & 0xFFFFFFFF])
-            ghost = None if after == FORBIDDEN else self.ghosts.values[after]
+        for key, next_ghost in zip(*self.next_ghosts.entries(), strict=True):
+            executed = self.executed(self._examples[int(key) & LOW_32])
+            after = None if next_ghost == FORBIDDEN_GHOST else self.ghosts.values[next_ghost]
             if isinstance(executed.step, Step):
-                observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, ghost))
+                observations.append(Observation(self.ghosts.values[int(key) >> 32], *executed, after))
         return Answers(
-            [nodes[node] for node in opened],
+            [nodes[node] for node in with_inputs],
             [(*nodes[node], input) for node, input in self._step_numbers],
             observations,
         )
 
-    def combination(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
-        *nodes, ghost = (int(number) for number in row)
-        return tuple(self.nodes.values[node][1] for node in nodes), self.ghosts.values[ghost]
+    # Cache misses
 
-    # Queries of the covering search
+    def resolve(self, buffers: Iterable[CacheMisses]) -> None:
+        """Compute the missed entries. Raises BrokenStepError."""
+        for kind, keys in keys_by_kind(buffers).items():
+            self.resolvers[kind](keys)
 
-    @property
-    def most_places(self) -> int:
-        return max(self._messages_to)
+    def compute_entries(self, keys: Array, compute: Callable[[Array, int, CacheMisses], int]) -> None:
+        """Fill another table by a kernel that may have misses of its own.
 
-    def mail(self, words: int) -> Mail:
-        """Return the messages as bits, with `words` words for each receiver."""
-        count = len(self.messages)
-        bits = self.receivers.array[:count] * (words * WORD) + self.places.array[:count]
-        messages = np.full(len(self._messages_to) * words * WORD, kernels.UNKNOWN, np.int32)
-        messages[bits] = np.arange(count)
-        return Mail(bits, messages, self.renamed_messages.array)
+        `compute(keys, first, misses)` makes room, and computes the entries from `keys[first]` on while the room lasts.
+        It returns the position at which it stopped.
+        """
+        while len(keys):
+            misses = new_misses(max_misses=4 * len(keys), max_deferred=len(keys))
+            done = 0
+            while done < len(keys):
+                done = compute(keys, done, misses)
+            self.resolve([misses])
+            keys = deferred_items(misses)
+
+    # Stage 1: executing steps
+
+    def input_steps(self, node: int) -> list[int]:
+        """Return the steps of a node's inputs."""
+        if self._input_starts.array[node] == UNKNOWN:
+            self._compute_inputs(node)
+        first = self._input_starts.array[node]
+        return [int(step) for step in self._input_steps.array[first : first + self.input_counts.array[node]]]
+
+    def _compute_inputs(self, node: int) -> None:
+        pid, state = self.nodes.values[node]
+        inputs = self.semantics.inputs(pid, state)
+        self.symmetry.verify_inputs(pid, state, inputs)
+        steps = [self.step(node, input) for input in inputs]
+        enabled = [step for step in steps if step != DISABLED]
+        self._input_starts.array[node] = self._input_steps.count
+        self.input_counts.array[node] = len(enabled)
+        for step in enabled:
+            self._input_steps.append(step)
+
+    def _compute_delivery(self, key: int) -> None:
+        node = key >> 32
+        message = key & LOW_32
+        _, sender, content = self.messages.values[message]
+        step = self.step(node, Deliver(sender, content))
+        # A duplicating network keeps the message, so a delivery that does nothing leads to the same global state.
+        # The properties see it once; then it is marked as disabled, and kernels skip it.
+        if self.semantics.system.network is Network.DUPLICATING and self._does_nothing(step):
+            self._compute_outcome(step)
+            step = DISABLED
+        self._deliveries[node, self.places.array[message]] = step
+
+    def _does_nothing(self, step: int) -> bool:
+        if step == DISABLED or step in self._raising:
+            return False
+        _, before, _, result = self.executed(step)
+        return bool(result.state == before and not result.sends and self.step_rows.array[step, NOTICE] == NO_NOTICE)
+
+    def step(self, node: int, input: Value) -> int:
+        """Return the number of a step, or DISABLED. A new step is executed, and its symmetry is verified."""
+        key = (node, input)
+        if key not in self._step_numbers:
+            self._step_numbers[key] = self._new_step(node, input)
+        return self._step_numbers[key]
+
+    def _new_step(self, node: int, input: Value) -> int:
+        pid, before = self.nodes.values[node]
+        result = self.semantics.step(pid, before, input)
+        if isinstance(result, Exception):
+            return self._new_raising_step(node, input)
+        permuted = [self._verify_permuted(node, input, result, probe) for probe in self.symmetry.step_probes]
+        if result is None:
+            return DISABLED
+        probed = [ExecutedStep(pid, before, input, result), *permuted]
+        for executed in probed:
+            self.semantics.envelopes(executed.pid, executed.step.sends)  # raises for an unknown receiver
+        notice = NO_NOTICE if self._scenario is None else self._number_notice(probed)
+        return self._append_step(node, input, notice)
+
+    def _new_raising_step(self, node: int, input: Value) -> int:
+        """Number a step that raised. Raises BrokenStepError if there is no scenario that could forbid it."""
+        if self._scenario is None:
+            raise BrokenStepError(RAISED, node, input)
+        own_notice = self.notices.number(object())  # there is no result from which the scenario could take one
+        step = self._append_step(node, input, own_notice)
+        self._raising.add(step)
+        self._examples.append(step)
+        return step
+
+    def _append_step(self, node: int, input: Value, notice: int) -> int:
+        row = [0] * STEP_COLUMNS
+        row[AFTER] = UNKNOWN
+        row[NOTICE] = notice
+        row[PID], _ = self.nodes.values[node]
+        self.befores.append(node)
+        self._inputs.append(input)
+        return self.step_rows.append(row)
+
+    def _verify_permuted(self, node: int, input: Value, result: Step | None, permutation: int) -> ExecutedStep:
+        """Execute a permutation of a step. Raises ModelError unless it gives the permuted `result`."""
+        names = self.symmetry.permutations[permutation]
+        permuted = self._execute(node, input, permutation)
+        if isinstance(permuted.step, Exception) or not self.symmetry.is_renamed(result, names, permuted.step):
+            pid, state = self.nodes.values[node]
+            self.symmetry.refuse(f"process {pid} in {state!r} does with {input!r} other than its permutations")
+        return permuted
+
+    def _number_notice(self, probed: list[ExecutedStep]) -> int:
+        """Return the notice of the step that gets the next number, given under each probe.
+
+        A plain scenario may read anything in a step, so each step is its own notice.
+        """
+        step = self.step_rows.count
+        if not isinstance(self._scenario, NoticingScenario):
+            self._examples.append(step)
+            return self.notices.number(step)
+        noticed = [self._scenario.notice(*executed) for executed in probed]
+        notice = NO_NOTICE if noticed[0] is None else self.notices.number(noticed[0])
+        if notice == len(self._examples):
+            self._examples.append(step)
+            self._probed_notices[step] = noticed
+        # The scenario sees only the example of a notice. So this step must agree with it under each probe too.
+        expected = [None] * len(noticed) if notice == NO_NOTICE else self._probed_notices[self._examples[notice]]
+        if noticed != expected:
+            self._refuse_scenario(probed[0])
+        return notice
+
+    # Stage 2: the scenario
+
+    def next_ghost(self, ghost: int, notice: int) -> int:
+        """Return the ghost after a step with this notice, or FORBIDDEN_GHOST."""
+        key = (ghost << 32) | notice
+        if self.next_ghosts[key] == EMPTY:
+            self._compute_ghost(key)
+        return self.next_ghosts[key]
+
+    def _compute_ghost(self, key: int) -> None:
+        ghost = key >> 32
+        example = self._examples[key & LOW_32]
+        before = self.ghosts.values[ghost]
+        after = self._observe(before, example, 0)
+        self.semantics.ghosts.add_after(before, after)
+        for probe, permutation in enumerate(self.symmetry.step_probes, 1):
+            permuted = self.ghosts.values[self.permuted_ghosts.array[ghost, permutation]]
+            expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[permutation])
+            if self._observe(permuted, example, probe) != expected:
+                self._refuse_scenario(self.executed(example))
+        self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
+        if after not in (None, before):
+            self.ghost_changes += 1
+
+    def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
+        """Show a step to the scenario, permuted by `_probes[probe]`; return the next ghost, None if it is forbidden."""
+        assert self._scenario is not None
+        if example in self._raising:
+            pid, before, input, _ = self.executed(example, self._probes[probe])
+            return None if noticing(self._scenario).forbids(ghost, pid, before, input) else ghost
+        if isinstance(self._scenario, NoticingScenario):
+            notice = self._probed_notices[example][probe]
+            return ghost if notice is None else ghost_after(self._scenario.update(ghost, notice))
+        return ghost_after(self._scenario.observe(ghost, *self.executed(example, self._probes[probe])))
+
+    def _refuse_scenario(self, executed: ExecutedStep) -> NoReturn:
+        self.symmetry.refuse(f"the scenario tells process {executed.pid} from others after {executed.input!r}")
 
     def allows(self, ghost: int, notice: int) -> bool:
-        """Return whether the scenario allows a notice under a ghost.
+        """Return whether the scenario would allow a notice under a ghost, without numbering the next ghost.
 
-        The two may never meet in a real behaviour. If the scenario raises for them, the step counts as allowed.
+        The two may never meet in a real behaviour. So if the scenario raises for them, the step counts as allowed.
         """
         key = (ghost, notice)
         if key not in self._allowed:
             try:
-                self._allowed[key] = self._ghost_of(self.ghosts.values[ghost], self._examples[notice], 0) is not None
+                self._allowed[key] = self._observe(self.ghosts.values[ghost], self._examples[notice], 0) is not None
             except MemoryError:
                 raise
             except Exception:
                 self._allowed[key] = True
         return self._allowed[key]
 
-    def renamed_notices(self, limited: Iterable[int]) -> Array:
-        """Return each notice under every renaming; -1 if the result is unseen or not in `limited`."""
-        result = np.full((len(self.notices), self._renamings), -1, np.int32)
-        for notice in limited:
+    def permuted_notices(self, notices: Iterable[int]) -> Array:
+        """Return a table [notice, permutation] -> notice. Only these notices are filled in; all else is NO_NOTICE."""
+        permutation_count = len(self.symmetry.permutations)
+        table = np.full((len(self.notices), permutation_count), NO_NOTICE, np.int32)
+        for notice in notices:
             assert isinstance(self._scenario, NoticingScenario)
+            table[notice, 0] = notice
             example = self._examples[notice]
-            _, _, input, step = self.executed(example)
-            result[notice, 0] = notice
-            for renaming in () if example in self._raising else range(1, self._renamings):
-                renamed = self._renamed(int(self.befores.array[example]), input, step, renaming)
-                result[notice, renaming] = self.notices.known(self._scenario.notice(*renamed))
-        return result
+            if example in self._raising:
+                continue
+            _, _, input, result = self.executed(example)
+            for permutation in range(1, permutation_count):
+                permuted = self._verify_permuted(int(self.befores.array[example]), input, result, permutation)
+                table[notice, permutation] = self.notices.find(self._scenario.notice(*permuted))
+        return table
+
+    # Stage 3: outcomes
+
+    def outcome(self, step: int) -> tuple[int, Array]:
+        """Return the node after an allowed step, and the messages that it sends. Raises BrokenStepError."""
+        if not self.step_rows.array[step, HAS_OUTCOME]:
+            self._compute_outcome(step)
+        row = self.step_rows.array[step].tolist()
+        return row[AFTER], self._sends.array[row[FIRST_SEND] : row[FIRST_SEND] + row[SEND_COUNT]]
+
+    def _compute_outcome(self, step: int) -> None:
+        executed = self.executed(step)
+        broken = RAISED if step in self._raising else self._broken_property(step)
+        if broken is not None:
+            raise BrokenStepError(broken, self.node(executed.pid, executed.before), executed.input)
+        pid, before, _, result = executed
+        sends = [self.message(envelope) for envelope in self.semantics.envelopes(pid, result.sends)]
+        after = self.node(pid, result.state)
+        if result.state != before:
+            self.state_changes += 1
+        row = self.step_rows.array[step]
+        row[AFTER] = after
+        row[FIRST_SEND] = self._sends.count
+        row[SEND_COUNT] = len(sends)
+        row[HAS_OUTCOME] = 1
+        for message in sends:
+            self._sends.append(message)
+
+    def _broken_property(self, step: int) -> str | None:
+        """Show a step to the properties, under each probe because a predicate may tell processes apart."""
+        for permutation in self._probes:
+            broken = self.monitor.broken_by_step(*self.executed(step, permutation), self.depth)
+            if broken is not None:
+                return broken
+        return None
 
 
-def for_each(answer: Callable[[int], None]) -> Callable[[Array], None]:
-    """Return a function that answers many questions, given one that answers one."""
+def for_each(compute: Callable[[int], None]) -> Resolver:
+    """Return a resolver that computes one key at a time."""
 
-    def answer_all(about: Array) -> None:
-        for key in about.tolist():
-            answer(key)
+    def resolve(keys: Array) -> None:
+        for key in keys.tolist():
+            compute(key)
 
-    return answer_all
+    return resolve

@@ -9,7 +9,8 @@ import pytest
 from raftproof import Result, check, recoverable
 from raftproof.budget import Budget, Limits, MemoryLimitError, peak_memory
 from raftproof.engine.bfs import recovery
-from raftproof.engine.bfs.search import ExactSearch, ShardTables
+from raftproof.engine.bfs.search import ExactSearch
+from raftproof.engine.bfs.shards import Shard
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.tables.transitions import Tables
 from tests.support.models.monoraft import monoraft
@@ -59,7 +60,7 @@ def test_what_can_be_afforded() -> None:
 def test_shards_ask_before_they_grow() -> None:
     asked: list[int] = []
     search = ExactSearch(monoraft(), [], SearchOptions(symmetry=False, workers=1))
-    search.shards = [ShardTables(3, asked.append) for _ in search.shards]
+    search.shards = [Shard(3, asked.append) for _ in search.shards]
     search.run()
     assert search.states == STATES
     bytes_of_a_state = 8 + 8 / 0.7
@@ -67,7 +68,7 @@ def test_shards_ask_before_they_grow() -> None:
 
 
 @WORKERS
-@pytest.mark.parametrize(("owner", "name"), [(ShardTables, "absorb"), (Tables, "answer"), (ExactSearch, "expand")])
+@pytest.mark.parametrize(("owner", "name"), [(Shard, "absorb"), (Tables, "resolve"), (ExactSearch, "expand")])
 def test_no_memory_left(owner: type, name: str, workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
     whole, fail = getattr(owner, name), raising(MemoryError(), after=40)
 
@@ -82,7 +83,7 @@ def test_no_memory_left(owner: type, name: str, workers: int, monkeypatch: pytes
 @WORKERS
 def test_ctrl_c_waits_for_the_threads(workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """A thread that still changes the tables would spoil the figures."""
-    whole, busy = ShardTables.absorb, threading.Lock()
+    whole, busy = Shard.absorb, threading.Lock()
     slow = raising(KeyboardInterrupt(), after=40)
     running: list[int] = []
 
@@ -97,7 +98,7 @@ def test_ctrl_c_waits_for_the_threads(workers: int, monkeypatch: pytest.MonkeyPa
             with busy:
                 running.pop()
 
-    monkeypatch.setattr(ShardTables, "absorb", absorb)
+    monkeypatch.setattr(Shard, "absorb", absorb)
     result = run(workers)
     assert not running
     assert_cut_short(result, "interrupted")
