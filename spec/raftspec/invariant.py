@@ -64,7 +64,7 @@ ACKNOWLEDGED_ENTRY = (i >= 1, i <= acknowledged[n, t], term_of[leader_log[t, i]]
 """Server n has acknowledged the entry at index i to the leader of term t, which appended it."""
 
 NUMBERS = (
-    claim(
+    proposition(
         "Server Numbers",
         "Terms and indexes are not negative, candidates have a term, and no server is candidate and leader at once.",
         [n],
@@ -79,7 +79,7 @@ NUMBERS = (
         [last_index[n]],
         [commit_index[n]],
     ),
-    claim(
+    proposition(
         "Term Numbers",
         "Elections are won in terms from 1 on; the leader's log of another term is empty.",
         [t],
@@ -94,7 +94,7 @@ NUMBERS = (
 )
 
 VOTES = (
-    claim(
+    proposition(
         "Votes Are Remembered",
         "A server remembers its vote in its current term, and has not voted in later terms.",
         [v, t, c],
@@ -108,28 +108,28 @@ VOTES = (
         ),
         [vote[v, t, c]],
     ),
-    claim(
+    proposition(
         properties.ONE_VOTE_A_TERM.name,
         properties.ONE_VOTE_A_TERM.meaning,
         [v, t, c, d],
         implies(all_of(vote[v, t, c], vote[v, t, d]), c == d),
         [vote[v, t, c], vote[v, t, d]],
     ),
-    claim(
+    proposition(
         "Counted Votes Were Given",
         "A candidate or leader counts only votes given to it in its term.",
         [n, v],
         implies(all_of(any_of(candidate[n], leader[n]), votes_granted[n, v]), vote[v, current_term[n], n]),
         [votes_granted[n, v]],
     ),
-    claim(
+    proposition(
         "Voters Voted",
         "The quorum that elected a leader voted for it.",
         [t, v],
         implies(all_of(elected[t], member[v, voters[t]]), vote[v, t, leader_of[t]]),
         [member[v, voters[t]]],
     ),
-    claim(
+    proposition(
         "Winners Move On",
         "The winner of an election is no longer a candidate of that term. It may be in a later term.",
         [t],
@@ -142,14 +142,14 @@ VOTES = (
         ),
         [elected[t]],
     ),
-    claim(
+    proposition(
         "Leaders Were Elected",
         "A leader is the one that won the election of its term.",
         [n],
         implies(leader[n], all_of(elected[current_term[n]], leader_of[current_term[n]] == n)),
         [leader[n]],
     ),
-    claim(
+    proposition(
         "Requests Show the Log",
         "The vote requests of a candidate in its current term have the index and term of its last entry.",
         [c, t, i, u],
@@ -165,28 +165,28 @@ VOTES = (
 )
 
 LOGS = (
-    claim(
+    proposition(
         "Entries Come From Leaders",
         "Every entry is also in the log of the leader of the entry's term.",
         [n, i],
         implies(all_of(i >= 1, i <= last_index[n]), comes_from_leader(log[n, i], i, current_term[n])),
         [log[n, i]],
     ),
-    claim(
+    proposition(
         "Logs Are Prefixes of Leaders' Logs",
         "Up to an entry of a term, a log equals the log of that term's leader.",
         [n, i, j],
         implies(all_of(j >= 1, j <= i, i <= last_index[n]), log[n, j] == leader_log[term_of[log[n, i]], j]),
         [log[n, i], log[n, j]],
     ),
-    claim(
+    proposition(
         "Leaders' Entries Come From Leaders",
         "An entry of a leader's log comes from the leader of the entry's own term.",
         [t, i],
         implies(all_of(i >= 1, i <= leader_last[t]), comes_from_leader(leader_log[t, i], i, t)),
         [leader_log[t, i]],
     ),
-    claim(
+    proposition(
         "Leaders' Logs Are Prefixes of Leaders' Logs",
         "Up to an entry of a term, a leader's log equals the log of that term's leader.",
         [t, i, j],
@@ -195,14 +195,14 @@ LOGS = (
         ),
         [leader_log[t, i], leader_log[t, j]],
     ),
-    claim(
+    proposition(
         "Leader's Log Ends There",
         "The recorded log of a leader is as long as its log.",
         [n],
         implies(leader[n], leader_last[current_term[n]] == last_index[n]),
         [leader[n]],
     ),
-    claim(
+    proposition(
         "Leader's Log Is That",
         "The recorded log of a leader has the entries of its log.",
         [n, i],
@@ -210,7 +210,7 @@ LOGS = (
         [leader[n], log[n, i]],
         [leader[n], leader_log[current_term[n], i]],
     ),
-    claim(
+    proposition(
         "Messages Come From Leaders",
         "AppendEntries was sent by the leader of its term, about a part of its log.",
         [m],
@@ -230,7 +230,7 @@ LOGS = (
         ),
         [append_sent[m]],
     ),
-    claim(
+    proposition(
         "Messages Carry the Leader's Entries",
         "The entries of AppendEntries are those of the leader's log.",
         [m, i],
@@ -244,7 +244,7 @@ LOGS = (
 )
 
 COMMITMENT = (
-    claim(
+    proposition(
         "Acknowledged Is There",
         "Entries acknowledged in a term are in the log of its leader; the term is no later than the server's.",
         [n, t],
@@ -253,35 +253,35 @@ COMMITMENT = (
         ),
         [acknowledged[n, t]],
     ),
-    claim(
+    proposition(
         "Leader Acknowledges Itself",
         "A leader counts as having acknowledged its whole log.",
         [n],
         implies(leader[n], acknowledged[n, current_term[n]] >= last_index[n]),
         [leader[n]],
     ),
-    claim(
+    proposition(
         "Acknowledgements Are Kept",
         "No acknowledgement claims more than the server has acknowledged.",
         [n, t, i],
         implies(acknowledgement[n, t, i], i <= acknowledged[n, t]),
         [acknowledgement[n, t, i]],
     ),
-    claim(
+    proposition(
         "Match Index Was Acknowledged",
         "The follower has acknowledged all entries up to the match index.",
         [n, p],
         implies(all_of(leader[n], match_index[n, p] >= 1), match_index[n, p] <= acknowledged[p, current_term[n]]),
         [match_index[n, p]],
     ),
-    claim(
+    proposition(
         "Servers Keep What Leaders Have",
         "A server that has acknowledged an entry of a term still has it, unless a later leader lacks it.",
         [n, t, i],
         implies(all_of(*ACKNOWLEDGED_ENTRY, kept_until(t, i, current_term[n])), server_has(n, t, i)),
         [acknowledged[n, t], leader_log[t, i]],
     ),
-    claim(
+    proposition(
         "Candidates With Votes Have What Leaders Have",
         "If a server that has acknowledged an entry votes for a candidate, the candidate has the entry, unless a later "
         "leader lacks it.",
@@ -298,7 +298,7 @@ COMMITMENT = (
         ),
         [vote[n, current_term[c], c], acknowledged[n, t], leader_log[t, i]],
     ),
-    claim(
+    proposition(
         "Leaders Have What Their Voters Acknowledged",
         "If a server that has acknowledged an entry elected a leader, the leader has the entry, unless a leader in "
         "between lacks it.",
@@ -309,21 +309,21 @@ COMMITMENT = (
         ),
         [member[n, voters[u]], acknowledged[n, t], leader_log[t, i]],
     ),
-    claim(
+    proposition(
         "Committed Entries Are of Their Term",
         "A leader commits entries of its log and of its term.",
         [t, i],
         implies(committed[t, i], all_of(elected[t], i >= 1, i <= leader_last[t], term_of[leader_log[t, i]] == t)),
         [committed[t, i]],
     ),
-    claim(
+    proposition(
         "Committers Acknowledged",
         "The quorum by which an entry was committed has acknowledged it.",
         [t, i, n],
         implies(all_of(committed[t, i], member[n, committers[t, i]]), i <= acknowledged[n, t]),
         [committed[t, i], member[n, committers[t, i]]],
     ),
-    claim(
+    proposition(
         "Commit Index Rests on a Commit",
         "The entries up to commit_index were committed by a leader of no later term, and are in the server's log.",
         [n],
@@ -338,14 +338,14 @@ COMMITMENT = (
         ),
         [commit_index[n]],
     ),
-    claim(
+    proposition(
         "Committed Entries Are the Leader's",
         "Up to its commit index, a server has the entries of the leader that committed them.",
         [n, j],
         implies(all_of(j >= 1, j <= commit_index[n]), log[n, j] == leader_log[commit_term[n], j]),
         [commit_index[n], log[n, j]],
     ),
-    claim(
+    proposition(
         "Messages' Commit Index Rests on a Commit",
         "The entries up to leaderCommit were committed by a leader of no later term.",
         [m],
@@ -362,14 +362,14 @@ COMMITMENT = (
 )
 
 CONFIGURATIONS = (
-    claim(
+    proposition(
         "Candidates' Entries Are Older",
         "A candidate has no entries of its term.",
         [n, i],
         implies(all_of(candidate[n], i >= 1, i <= last_index[n]), term_of[log[n, i]] < current_term[n]),
         [candidate[n], log[n, i]],
     ),
-    claim(
+    proposition(
         "Leaders Start Where They Were Elected",
         "A leader has older entries up to where its log ended at the election, and then entries of its term.",
         [t, i],
@@ -382,7 +382,7 @@ CONFIGURATIONS = (
         ),
         [elected[t], leader_log[t, i]],
     ),
-    claim(
+    proposition(
         "Entries Know the Last Change",
         "The last change up to an entry is not after it; without one, the first configuration remains.",
         [t, i],
@@ -398,7 +398,7 @@ CONFIGURATIONS = (
         ),
         [leader_log[t, i]],
     ),
-    claim(
+    proposition(
         "Configurations Last",
         "From a change on, the configuration stays until the next one.",
         [t, i, j],
@@ -411,14 +411,14 @@ CONFIGURATIONS = (
         ),
         [leader_log[t, i], leader_log[t, j]],
     ),
-    claim(
+    proposition(
         "Applied Is Committed",
         "A server has applied only entries that it knows to be committed.",
         [n],
         all_of(applied[n] >= 0, applied[n] <= commit_index[n]),
         [applied[n]],
     ),
-    claim(
+    proposition(
         "One Change Ahead",
         "Of the changes in the log of a candidate or leader, at most one does not count yet.",
         [n, j],
@@ -428,7 +428,7 @@ CONFIGURATIONS = (
         [candidate[n], log[n, j]],
         [leader[n], log[n, j]],
     ),
-    claim(
+    proposition(
         "Own Commits",
         "If a leader has advanced its commit index itself, it has committed everything up to there.",
         [n],
@@ -438,7 +438,7 @@ CONFIGURATIONS = (
         ),
         [leader[n]],
     ),
-    claim(
+    proposition(
         "One Step",
         "A change is one step from the configuration that was settled for its leader. Where changes count at once, "
         "that leader had committed an entry of its term.",
@@ -454,21 +454,21 @@ CONFIGURATIONS = (
         ),
         [changed_at[leader_log[t, i]]],
     ),
-    claim(
+    proposition(
         "No Change Between",
         "The configuration that was settled then was the last one in the leader's log.",
         [t, i, j],
         implies(all_of(is_own_change(t, i), j >= 1, j < i), changed_at[leader_log[t, j]] <= change_settled[t, i]),
         [changed_at[leader_log[t, i]], leader_log[t, j]],
     ),
-    claim(
+    proposition(
         "Changes Come Before Later Commits",
         "What was settled for a leader when it appended a change is before all that it commits afterwards.",
         [t, i, j],
         implies(all_of(committed[t, i], is_own_change(t, j), j <= commit_last[t, i]), change_settled[t, j] < i),
         [committed[t, i], changed_at[leader_log[t, j]]],
     ),
-    claim(
+    proposition(
         "Settled Is Committed",
         "A leader's commit index does not go back to before what was settled when it appended a change.",
         [n, i],
@@ -477,7 +477,7 @@ CONFIGURATIONS = (
         ),
         [leader[n], log[n, i]],
     ),
-    claim(
+    proposition(
         "Voters Are a Quorum",
         "A leader was elected by a quorum of the configuration that counted for it. If that was applied, an earlier "
         "leader had committed it.",
@@ -504,7 +504,7 @@ CONFIGURATIONS = (
         ),
         [elected[t]],
     ),
-    claim(
+    proposition(
         "One Change Ahead at the Election",
         "Of the changes in the log of a leader at its election, at most one did not count.",
         [t, j],
@@ -514,7 +514,7 @@ CONFIGURATIONS = (
         ),
         [elected[t], leader_log[t, j]],
     ),
-    claim(
+    proposition(
         "Committers Are a Quorum",
         "An entry was committed by a quorum of the configuration that counted for the leader. If that was applied, it "
         "was committed before.",
@@ -544,7 +544,7 @@ CONFIGURATIONS = (
         ),
         [committed[t, i]],
     ),
-    claim(
+    proposition(
         "One Change Ahead at the Commit",
         "Of the changes in the log of a leader that commits an entry, at most one does not count.",
         [t, i, j],
@@ -554,7 +554,7 @@ CONFIGURATIONS = (
         ),
         [committed[t, i], leader_log[t, j]],
     ),
-    claim(
+    proposition(
         "What Is Told Is Committed",
         "If a server tells that an entry is committed, a leader of no later term has committed it.",
         [i, u, t],

@@ -106,14 +106,17 @@ def apply(store: Store, operation: Operation) -> tuple[Store, Result]:
         case Get(key):
             return store, Result(key in store, _found(store, key))
         case ListPrefix(prefix):
-            return store, Result(True, tuple(sorted(i for i in store.items() if i[0].startswith(prefix))))
+            found = sorted((key, stored) for key, stored in store.items() if key.startswith(prefix))
+            return store, Result(True, tuple(found))
         case Put(key, new):
             return {**store, key: new}, Result(True, _found(store, key))
         case Delete(key):
-            return {k: d for k, d in store.items() if k != key}, Result(key in store, _found(store, key))
+            rest = {other: stored for other, stored in store.items() if other != key}
+            return rest, Result(key in store, _found(store, key))
         case CompareAndSet(key, expected, new):
             matches = store.get(key) == expected
-            return {**store, key: new} if matches else store, Result(matches, _found(store, key))
+            after = {**store, key: new} if matches else store
+            return after, Result(matches, _found(store, key))
 
 
 def _found(store: Store, key: Key) -> tuple[tuple[Key, Document], ...]:

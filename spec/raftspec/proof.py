@@ -109,16 +109,16 @@ def share_a_server(one: Expression, other: Expression) -> Expression:
     return any_of(*(all_of(member[common[a, b], a], member[common[a, b], b]) for a, b in ((one, other), (other, one))))
 
 
-def steps_if(condition: Expression, steps: Iterable[Claim]) -> tuple[Claim, ...]:
+def steps_if(condition: Expression, steps: Iterable[Proposition]) -> tuple[Proposition, ...]:
     """Return the steps for one case."""
     return tuple(replace(step, formula=implies(condition, step.formula)) for step in steps)
 
 
-def step(name: str, *premises: Expression, then: Expression) -> Claim:
-    return Claim(name, implies(all_of(*premises), then) if premises else then, "")
+def step(name: str, *premises: Expression, then: Expression) -> Proposition:
+    return Proposition(name, implies(all_of(*premises), then) if premises else then, "")
 
 
-def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Claim, ...]:
+def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Proposition, ...]:
     """Return steps to: the last configurations in two logs are at most one step apart.
 
     Each change was appended after an entry was committed. By induction the other log has this entry. So one of the two
@@ -159,7 +159,7 @@ def steps_between(one: LogEnd, other: LogEnd, *premises: Expression) -> tuple[Cl
 
 def steps_ahead(
     name: str, end: LogEnd, behind: Expression, ahead: Expression, unless: Expression, then: Expression
-) -> tuple[Claim, ...]:
+) -> tuple[Proposition, ...]:
     """Return steps to: the configurations at two indexes of a log are at most one step apart.
 
     Its server had applied all changes but one when those up to `behind` counted for it. So there is at most one change
@@ -187,7 +187,7 @@ def steps_ahead(
     )
 
 
-def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Claim, ...]:
+def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Proposition, ...]:
     """Return steps to: a log has the entry that the leader of term t has committed at index i.
 
     `kept` says that all leaders in between have it, which is the induction hypothesis.
@@ -226,7 +226,7 @@ def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Claim, ...]:
         *steps_ahead("the committer is ahead", end, other, one, has, are_close),
     )
     return (
-        Claim("kept in between", kept, ""),
+        Proposition("kept in between", kept, ""),
         step("a later entry", end.last >= 1, end.last_term > t, then=has),
         *steps_if(when_appended[()], appended),
         *steps_if(~when_appended[()], applied_),
@@ -237,7 +237,7 @@ def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Claim, ...]:
 
 DERIVED = (
     Derivation(
-        claim(
+        proposition(
             "Leaders Have What Is Committed",
             "The leaders of all later terms have an entry that was committed in a term.",
             [t, i, u],
@@ -248,7 +248,7 @@ DERIVED = (
         steps=steps_to_commit(end_of_leader(u), kept_before(t, i, u)),
     ),
     Derivation(
-        claim(
+        proposition(
             "Leaders Have the Same Entry",
             "Leaders from the term on in which an entry was committed have it at the same index.",
             [t, i, u],
@@ -268,7 +268,7 @@ ARE_CLOSE = one_step_apart(LEADER.configuration, CANDIDATE.configuration)
 
 NEW_LEADER: tuple[Lemma, ...] = (
     Derivation(
-        claim(
+        proposition(
             "the candidate has what is committed",
             "A candidate with the votes of a quorum has all that was committed in earlier terms.",
             [t, i],
@@ -299,7 +299,7 @@ NEW_LEADER: tuple[Lemma, ...] = (
         ),
     ),
     step("a common server", elected[now], then=share_a_server(voters[now], q)),
-    Claim("fresh term", ~elected[now], "No other server has won the term."),
+    Proposition("fresh term", ~elected[now], "No other server has won the term."),
 )
 
 # Lemmas that the solver needs as intermediate steps
@@ -322,12 +322,12 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
                 == leader_log[append_commit_term[m], append_commit_point[m]],
             ),
         ),
-        Claim(
+        Proposition(
             "prefix",
             up_to(append_prev[m], log[n, j] == leader_log[append_term[m], j], [log[n, j]]),
             "Up to the message's entries, the log equals the leader's.",
         ),
-        Claim(
+        Proposition(
             "overlap",
             for_all(
                 [j],
@@ -339,17 +339,17 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             ),
             "Before k, the log also equals the leader's.",
         ),
-        Claim(
+        Proposition(
             "new log",
             up_to(append_last[m], all_of(j <= last_index.after[n], log.after[n, j] == leader_log[append_term[m], j])),
             "Up to the message's last entry, the new log equals the leader's.",
         ),
-        Claim(
+        Proposition(
             "kept",
             up_to(commit_index[n], all_of(j <= last_index.after[n], log.after[n, j] == log[n, j]), [log[n, j]]),
             "Committed entries stay.",
         ),
-        Claim(
+        Proposition(
             "message's commits",
             up_to(
                 append_commit[m],
@@ -369,7 +369,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
         ),
     ),
     "RefuseAppendEntries": (
-        Claim(
+        Proposition(
             "no common entries",
             for_all(
                 [j],
@@ -381,7 +381,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             ),
             "From the message's previous index on, the log has no entry of the leader's log.",
         ),
-        Claim(
+        Proposition(
             "the leader has what is acknowledged",
             for_all(
                 [t, i],
@@ -394,7 +394,7 @@ LEMMAS: dict[str, tuple[Lemma, ...]] = {
             "The leader has what the server has acknowledged, unless a leader in between lacks it.",
         ),
     ),
-}  # fmt: skip
+}
 
 RAFT = Specification(FUNCTIONS, AXIOMS, ACTIONS, SAFETY, INVARIANTS, STEPS, LEMMAS, DERIVED)
-"""The specification with all its claims."""
+"""The specification with all its propositions."""

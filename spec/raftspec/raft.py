@@ -65,13 +65,17 @@ common = constant("common", (QUORUM, QUORUM), SERVER, "A server that belongs to 
 term_of = constant("term_of", (ENTRY,), TERM, "The term in which a leader received the entry.")
 is_voter = constant("is_voter", (SERVER, CONFIGURATION), BOOLEAN, "Server n votes in the configuration.")
 is_quorum = constant(
-    "is_quorum", (QUORUM, CONFIGURATION), BOOLEAN,
+    "is_quorum",
+    (QUORUM, CONFIGURATION),
+    BOOLEAN,
     "The servers of q are a majority of its voters; in joint consensus, of the old voters and of the new ones.",
-)  # fmt: skip
+)
 may_follow = constant(
-    "may_follow", (CONFIGURATION, CONFIGURATION), BOOLEAN,
+    "may_follow",
+    (CONFIGURATION, CONFIGURATION),
+    BOOLEAN,
     "The second has at most one voter more or less than the first, or one of the two is in joint consensus.",
-)  # fmt: skip
+)
 first_configuration = constant("first_configuration", (), CONFIGURATION, "The configuration before any change.")
 configuration_of = constant(
     "configuration_of", (ENTRY,), CONFIGURATION, "The configuration after the entry: a new one, or that before it."
@@ -109,15 +113,19 @@ match_index = volatile(
 
 reached = message("reached", (TERM,), BOOLEAN, "A server has started an election in term t.")
 pre_vote_request = message(
-    "pre_vote_request", (SERVER, TERM, INDEX, TERM), BOOLEAN,
+    "pre_vote_request",
+    (SERVER, TERM, INDEX, TERM),
+    BOOLEAN,
     "Server c asks who would vote for it in term t; its log ends at index i with an entry of term u.",
-)  # fmt: skip
+)
 pre_vote = message("pre_vote", (SERVER, TERM, SERVER), BOOLEAN, "Server v would vote in term t for c.")
 
 request_vote = message(
-    "request_vote", (SERVER, TERM, INDEX, TERM), BOOLEAN,
+    "request_vote",
+    (SERVER, TERM, INDEX, TERM),
+    BOOLEAN,
     "Candidate c asks for votes in term t; its log ends at index i with an entry of term u.",
-)  # fmt: skip
+)
 vote = message("vote", (SERVER, TERM, SERVER), BOOLEAN, "Server v votes in term t for c.")
 append_sent = message("append_sent", (MESSAGE,), BOOLEAN, "AppendEntries m was sent.")
 append_term = message("append_term", (MESSAGE,), TERM, "Its term.")
@@ -130,13 +138,17 @@ append_entry = message(
 )
 append_commit = message("append_commit", (MESSAGE,), INDEX, "leaderCommit: the entries up to this index are committed.")
 acknowledgement = message(
-    "acknowledgement", (SERVER, TERM, INDEX), BOOLEAN,
+    "acknowledgement",
+    (SERVER, TERM, INDEX),
+    BOOLEAN,
     "Server p has answered the leader of term t that its log matches up to index i.",
-)  # fmt: skip
+)
 told = message(
-    "told", (INDEX, TERM, TERM), BOOLEAN,
+    "told",
+    (INDEX, TERM, TERM),
+    BOOLEAN,
     "A server in term t has told that the entry of term u at index i is committed.",
-)  # fmt: skip
+)
 
 # History variables: only the proof reads them
 
@@ -148,9 +160,12 @@ leader_last = ghost(
 )
 leader_log = ghost("leader_log", (TERM, INDEX), ENTRY, "The entry at index i of that log.")
 acknowledged = ghost(
-    "acknowledged", (SERVER, TERM), INDEX,
-    "The greatest index that server n has acknowledged to the leader of term t.", 0,
-)  # fmt: skip
+    "acknowledged",
+    (SERVER, TERM),
+    INDEX,
+    "The greatest index that server n has acknowledged to the leader of term t.",
+    0,
+)
 committed = ghost("committed", (TERM, INDEX), BOOLEAN, "The leader of term t has advanced its commit index to i.")
 committers = ghost("committers", (TERM, INDEX), QUORUM, "The quorum that had acknowledged index i to that leader.")
 commit_term = ghost("commit_term", (SERVER,), TERM, "The term whose leader committed the entries up to commit_index.")
@@ -619,7 +634,7 @@ ACTIONS = tuple(value for value in [*vars().values()] if isinstance(value, Actio
 FUNCTIONS = tuple(value for value in [*vars().values()] if isinstance(value, Function))
 
 AXIOMS = (
-    claim(
+    proposition(
         "Quorums Intersect",
         "Two quorums of one configuration, or of two that are one step apart, share a server.",
         [q, r, g, h],
@@ -638,9 +653,9 @@ AXIOMS = (
 # Safety properties: of single states (Figure 3), and of steps
 
 
-def formalize(entry: properties.RaftProperty, variables: list[Variable], body: Expression) -> Claim:
+def formalize(entry: properties.RaftProperty, variables: list[Variable], body: Expression) -> Proposition:
     """Return a property of the catalogue with its formula, which holds for all values of the variables."""
-    return claim(entry.name, entry.meaning, variables, body, source=entry.source)
+    return proposition(entry.name, entry.meaning, variables, body, source=entry.source)
 
 
 SAFETY = (

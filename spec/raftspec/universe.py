@@ -24,6 +24,9 @@ class VoterSets(NamedTuple):
     def is_quorum(self, servers: frozenset[Any]) -> bool:
         return all(len(part & servers) >= majority(len(part)) for part in self if part)
 
+    def is_minimal_quorum(self, servers: frozenset[Any]) -> bool:
+        return self.is_quorum(servers) and not any(self.is_quorum(servers - {server}) for server in servers)
+
     def may_lead_to(self, other: "VoterSets") -> bool:
         """Return whether the other is one step away: one voter more or less, or into or out of joint consensus."""
         if not other.voters:
@@ -37,12 +40,8 @@ class VoterSets(NamedTuple):
 
 def smallest_quorums(servers: int, configurations: Sequence[VoterSets]) -> tuple[frozenset[int], ...]:
     """Return the quorums of all configurations that are no longer quorums without one of their servers."""
-    every = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
-    return tuple(
-        quorum
-        for quorum in every
-        if any(c.is_quorum(quorum) and not any(c.is_quorum(quorum - {s}) for s in quorum) for c in configurations)
-    )
+    subsets = [frozenset(chosen) for size in range(1, servers + 1) for chosen in combinations(range(servers), size)]
+    return tuple(subset for subset in subsets if any(each.is_minimal_quorum(subset) for each in configurations))
 
 
 class Entry(NamedTuple):
@@ -82,7 +81,7 @@ def cluster(
             INDEX: range(indexes + 1),
             CONFIGURATION: tuple(configurations) or (first,),
         },
-        {
+        {  # An entry is read by position: any tuple in the order of `Entry` will do.
             "member": lambda server, quorum: server in quorum,
             "common": lambda one, other: min(one & other, default=0),
             "term_of": lambda entry: entry[0],

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof.prove.safety.executions import ActionStep, GuardError, Run, usual_operation
-from raftproof.prove.safety.finite import state_claims
+from raftproof.prove.safety.executions import ActionStep, Execution, GuardError, usual_operation
+from raftproof.prove.safety.finite import state_propositions
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
@@ -20,7 +20,7 @@ from tests.checker.prove.safety.controls.counterexamples import (
     first_broken,
     in_universe,
     performed,
-    promises,
+    safety_properties,
 )
 from tests.checker.prove.safety.controls.enabled import Enabled
 from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant, mutant_named
@@ -28,7 +28,7 @@ from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script, figure_
 from tests.checker.prove.safety.controls.walks import Walker, is_taken
 from tests.conftest import cases
 
-CLAIMS = promises(RAFT) + state_claims(RAFT)
+PROPOSITIONS = safety_properties(RAFT) + state_propositions(RAFT)
 
 # What the mutants do
 
@@ -142,7 +142,7 @@ def name_of(mutant: Mutant) -> str:
 
 def test_mutants_have_names_of_their_own_and_say_what_they_break() -> None:
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS)
-    invariants = {claim.name for claim in RAFT.invariants}
+    invariants = {proposition.name for proposition in RAFT.invariants}
     for mutant in MUTANTS:
         assert mutant.description.endswith("."), mutant.name
         assert set(mutant.breaks) <= invariants, mutant.name
@@ -150,8 +150,10 @@ def test_mutants_have_names_of_their_own_and_say_what_they_break() -> None:
         assert (mutant.violates is None) == bool(mutant.remark), mutant.name
 
 
-def test_every_promise_is_broken_by_some_mutant() -> None:
-    assert {claim.name for claim in promises(RAFT)} == {mutant.violates for mutant in MUTANTS} - {None}
+def test_every_safety_property_is_broken_by_some_mutant() -> None:
+    assert {proposition.name for proposition in safety_properties(RAFT)} == {mutant.violates for mutant in MUTANTS} - {
+        None
+    }
 
 
 def test_scripts_are_of_mutants() -> None:
@@ -161,26 +163,26 @@ def test_scripts_are_of_mutants() -> None:
 
 @pytest.mark.parametrize("name", COUNTEREXAMPLES)
 def test_counterexamples(name: str) -> None:
-    """The mutated action breaks the invariants, first of all, and in the end the promise; the real one does not."""
+    """The mutated action breaks the invariants, first of all, and in the end the property; the real one does not."""
     mutant, (length, refusal) = mutant_named(name), COUNTEREXAMPLES[name]
     run = counterexample(mutant)
     assert run is not None
     assert len(run.steps) == length
-    promise = [claim.name for claim in promises(RAFT) if claim.name == mutant.violates]
-    assert set(promise) <= set(broken(run, promises(RAFT)))
+    violated = [proposition.name for proposition in safety_properties(RAFT) if proposition.name == mutant.violates]
+    assert set(violated) <= set(broken(run, safety_properties(RAFT)))
 
     position = first_broken(run, RAFT.invariants)
     assert position is not None
     assert run.steps[position - 1].action == mutant.action
-    found = broken(Run(run.evaluator, run.initial, run.steps[:position]), RAFT.invariants)
+    found = broken(Execution(run.evaluator, run.initial, run.steps[:position]), RAFT.invariants)
     assert set(mutant.breaks) <= set(found), found
 
     evaluator = in_universe(RAFT, SCRIPTS[name], [VoterSets(*one) for one in mutant.configurations])
     if refusal is None:
-        assert broken(Run(evaluator, run.initial, run.steps), CLAIMS) == []
+        assert broken(Execution(evaluator, run.initial, run.steps), PROPOSITIONS) == []
     else:
         with pytest.raises(GuardError) as refused:
-            Run(evaluator, run.initial, run.steps)
+            Execution(evaluator, run.initial, run.steps)
         assert (refused.value.step.action, refused.value.guard) == refusal
 
 
@@ -214,7 +216,7 @@ def test_every_action_happens() -> None:
         assert run.state != run.before
         happened.add(run.steps[-1].action)
     assert happened == {action.name for action in RAFT.actions}
-    assert broken(run, CLAIMS) == []
+    assert broken(run, PROPOSITIONS) == []
 
 
 def test_a_restart_may_keep_what_was_committed() -> None:
@@ -239,7 +241,7 @@ def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
     """Return what the first state of the walks breaks that breaks anything."""
     for seed in range(walks):
         for run in walker.walk(Random(seed), length):
-            found = broken_by_last_step(run, CLAIMS)
+            found = broken_by_last_step(run, PROPOSITIONS)
             if found:
                 return found
     return []
@@ -248,7 +250,7 @@ def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
 @pytest.mark.thorough(but=["-3-4"])
 @pytest.mark.parametrize(("servers", "walks"), [(1, 2), (2, 4), (3, 4), (4, 2), (5, 2)])
 @pytest.mark.parametrize("guided", [0.0, 0.9])
-def test_random_executions_keep_what_is_claimed(servers: int, walks: int, guided: float) -> None:
+def test_random_executions_keep_the_invariants(servers: int, walks: int, guided: float) -> None:
     assert broken_in_walks(walker(RAFT, servers, guided), walks, length=60) == []
 
 
@@ -256,7 +258,7 @@ CHANGES = (*voters((0, 1, 2), (0, 1), (1, 2), (2,)), VoterSets(frozenset({2}), f
 
 
 @pytest.mark.parametrize("when_appended", [False, True])
-def test_random_membership_changes_keep_what_is_claimed(when_appended: bool) -> None:
+def test_random_membership_changes_keep_the_invariants(when_appended: bool) -> None:
     universe = cluster(3, terms=5, indexes=4, messages=10, configurations=CHANGES, when_appended=when_appended)
     assert broken_in_walks(Walker(Evaluator(RAFT, universe), guided=0.95), cases(20, part=20), length=80) == []
 
@@ -266,17 +268,17 @@ WALKER = walker(RAFT, servers=3, guided=0.95)
 
 @given(seed=st.integers(0, 10**6), length=st.integers(0, 60), data=st.data())
 @settings(max_examples=cases(20, part=2), derandomize=True)
-def test_whatever_happens_after_a_random_execution_keeps_what_is_claimed(
+def test_whatever_happens_after_a_random_execution_keeps_the_invariants(
     seed: int, length: int, data: st.DataObject
 ) -> None:
-    run = Run(WALKER.evaluator, WALKER.evaluator.initial())
+    run = Execution(WALKER.evaluator, WALKER.evaluator.initial())
     for walked in WALKER.walk(Random(seed), length):
         run = walked
     enabled = Enabled(WALKER.evaluator)
     for _ in range(15):
         steps = [step for action in RAFT.actions for step in enabled.steps(action, run.state)]
         if is_taken(run, data.draw(st.sampled_from(steps))):
-            assert broken(run, CLAIMS) == []
+            assert broken(run, PROPOSITIONS) == []
 
 
 RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}

@@ -236,13 +236,13 @@ def test_messages_are_read_if_sent_and_written_if_not(action: Action) -> None:
 
 
 def test_names_are_unique_and_everything_has_a_meaning() -> None:
-    claims = (*RAFT.axioms, *RAFT.safety, *RAFT.invariants, *RAFT.steps)
-    for things in (RAFT.functions, RAFT.actions, claims):
+    propositions = (*RAFT.axioms, *RAFT.safety, *RAFT.invariants, *RAFT.steps)
+    for things in (RAFT.functions, RAFT.actions, propositions):
         assert len({thing.name for thing in things}) == len(things)
         assert all(thing.meaning.strip() for thing in things)
     assert all(action.source for action in RAFT.actions)
-    assert all(claim.source for claim in (*RAFT.safety, *RAFT.steps))
-    assert all(claim.meaning.endswith(".") for claim in (*claims, *RAFT.actions))
+    assert all(proposition.source for proposition in (*RAFT.safety, *RAFT.steps))
+    assert all(proposition.meaning.endswith(".") for proposition in (*propositions, *RAFT.actions))
     assert all(name.strip() for action in RAFT.actions for name in action.guard)
 
 
@@ -270,11 +270,11 @@ def changed_guards(changed: Specification, action: Action) -> set[str]:
     return {name for name, guard in action.guard.items() if guards.get(name) is not guard}
 
 
-MENTIONED = set().union(*(functions_in(claim.formula) for claim in RAFT.invariants))
+MENTIONED = set().union(*(functions_in(proposition.formula) for proposition in RAFT.invariants))
 CLAIMED = [action for action in RAFT.actions if is_affected(MENTIONED, action)]
 
 
-def test_pre_votes_matter_to_no_claim() -> None:
+def test_pre_votes_matter_to_no_proposition() -> None:
     assert [a.name for a in RAFT.actions if a not in CLAIMED] == ["RequestPreVote", "HandleRequestPreVote"]
 
 

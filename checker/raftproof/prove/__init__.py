@@ -1,4 +1,8 @@
-"""Z3 proofs for every cluster size: quorums, custom quorum rules, and the safety of Raft."""
+"""Z3 proofs for every cluster size: quorums, custom quorum rules, and the safety of Raft.
+
+`quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
+`export` prints that specification as Markdown or TLA+.
+"""
 
 from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
 from raftproof.prove.quorum.theorems import prove_quorums

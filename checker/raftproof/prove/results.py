@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict, dataclass
-from itertools import islice
 from typing import Any
 
 from raftproof.verdict import Verdict
@@ -37,7 +36,18 @@ class Outcome:
 
 
 def verdict_of(outcomes: Iterable[Outcome]) -> Verdict:
-    """Return the overall verdict: refuted outcomes count first, then unknown ones."""
+    """Return the overall verdict of several theorems.
+
+    Args:
+        outcomes: The outcomes of the theorems.
+
+    Returns:
+        "refuted" if any theorem is refuted, "proved" if there are some and all are proved, else "inconclusive".
+
+    Example:
+        >>> verdict_of([])
+        'inconclusive'
+    """
     found = {outcome.verdict for outcome in outcomes}
     if "refuted" in found:
         return "refuted"
@@ -46,6 +56,8 @@ def verdict_of(outcomes: Iterable[Outcome]) -> Verdict:
 
 def in_words(servers: Sequence[int]) -> str:
     """Return a sorted set of servers as text, such as {s0, s1}; large sets are abbreviated."""
-    is_large = len(servers) > MAX_NAMES
-    names = [f"s{server}" for server in islice(servers, 3 if is_large else None)]
-    return f"{{{', '.join([*names, '...', f's{servers[-1]}'] if is_large else names)}}}"
+    if len(servers) > MAX_NAMES:
+        names = [f"s{servers[0]}", f"s{servers[1]}", f"s{servers[2]}", "...", f"s{servers[-1]}"]
+    else:
+        names = [f"s{server}" for server in servers]
+    return "{" + ", ".join(names) + "}"

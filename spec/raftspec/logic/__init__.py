@@ -1,3 +1,3 @@
-"""The language of the specification, its evaluator, and its well-formedness checks."""
+"""The language of the specification, its evaluator, and its well-formedness checks. It knows no Raft."""
 
 from raftspec.logic.language import *

@@ -118,8 +118,8 @@ class Evaluator:
         """Return the value of an expression; `after` is needed only for formulas about two states."""
         return self.compiled(expression)(Scope(state, after, dict(bindings)))
 
-    def broken(self, claims: Iterable[Claim], state: State, after: State = EMPTY) -> list[str]:
-        return [claim.name for claim in claims if not self.value(claim.formula, state, after)]
+    def broken(self, propositions: Iterable[Proposition], state: State, after: State = EMPTY) -> list[str]:
+        return [proposition.name for proposition in propositions if not self.value(proposition.formula, state, after)]
 
     def compiled(self, expression: Expression) -> Compiled:
         if expression not in self._compiled:
@@ -155,11 +155,11 @@ class Evaluator:
             return lambda scope: scope.after[name].get(tuple([of(scope) for of in operands]), default)
         return lambda scope: scope.state[name].get(tuple([of(scope) for of in operands]), default)
 
-    def _for_all(self, claim: ForAll) -> Compiled:
+    def _for_all(self, formula: ForAll) -> Compiled:
         """Nest one loop per variable, and skip the inner loops as soon as a premise is false."""
-        premises, conclusion = premises_of(claim.body)
-        names = [variable.name for variable in claim.variables]
-        domains = [self.universe.domain(variable.sort) for variable in claim.variables]
+        premises, conclusion = premises_of(formula.body)
+        names = [variable.name for variable in formula.variables]
+        domains = [self.universe.domain(variable.sort) for variable in formula.variables]
         stages = [[self.compiled(premise) for premise in stage] for stage in staged(premises, names)]
         concludes = self.compiled(conclusion)
 
@@ -190,7 +190,8 @@ def operation(sign: Sign, operands: Sequence[Compiled]) -> Compiled:
             return lambda scope: not operand(scope)
         case "implies", (premise, conclusion):
             return lambda scope: not premise(scope) or conclusion(scope)
-    (left, right), compute = operands, BINARY[sign]
+    left, right = operands
+    compute = BINARY[sign]
     return lambda scope: compute(left(scope), right(scope))
 
 
@@ -209,5 +210,6 @@ def staged(premises: Sequence[Expression], names: Sequence[str]) -> list[list[Ex
     stages: list[list[Expression]] = [[] for _ in range(len(names) + 1)]
     for premise in premises:
         used = free_variables(premise)
-        stages[max((position for position, name in enumerate(names, 1) if name in used), default=0)].append(premise)
+        needed = max((count for count, name in enumerate(names, 1) if name in used), default=0)
+        stages[needed].append(premise)
     return stages

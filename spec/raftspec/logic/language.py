@@ -338,7 +338,7 @@ class Action:
 
 
 @dataclass(frozen=True)
-class Claim:
+class Proposition:
     """A named formula with its meaning in one sentence and its source."""
 
     name: str
@@ -347,46 +347,47 @@ class Claim:
     source: str = ""
 
 
-def claim(
+def proposition(
     name: str,
     meaning: str,
     variables: Iterable[Variable],
     body: Expression,
     *patterns: Iterable[Expression],
     source: str = "",
-) -> Claim:
-    """Return the claim that a formula is true of all values of these variables."""
-    return Claim(name, for_all(variables, body, *patterns), meaning, source)
+) -> Proposition:
+    """Return the proposition that a formula is true of all values of these variables."""
+    return Proposition(name, for_all(variables, body, *patterns), meaning, source)
 
 
 @dataclass(frozen=True)
 class Derivation:
-    """A claim that follows from other claims about the same state, by induction if there is a `measure`.
+    """A proposition that follows from other propositions about the same state, by induction if there is a `measure`.
 
-    The measure consists of natural numbers. To prove the claim for some values of its variables, it may be used for all
-    values with a smaller measure: the first number that differs decides. `steps` are proved first, in this order.
+    The measure consists of natural numbers. To prove the proposition for some values of its variables, it may be used
+    for all values with a smaller measure: the first number that differs decides. `steps` are proved first, in this
+    order.
     """
 
-    claim: Claim
+    proposition: Proposition
     measure: tuple[Expression, ...] = ()
-    steps: tuple[Claim, ...] = ()
+    steps: tuple[Proposition, ...] = ()
 
     @property
     def name(self) -> str:
-        return self.claim.name
+        return self.proposition.name
 
     def parts(self) -> tuple[ForAll, Expression, Expression]:
-        """Return the claim's formula, its premise and its conclusion.
+        """Return the proposition's formula, its premise and its conclusion.
 
         Raises SpecificationError unless it has the form for_all(..., implies(...)).
         """
-        match self.claim.formula:
+        match self.proposition.formula:
             case ForAll(body=Operator("implies", (premise, conclusion))) as formula:
                 return formula, premise, conclusion
         raise SpecificationError(f"{self.name} is derived, so it must have the form for_all(..., implies(...))")
 
     def smaller_cases(self) -> ForAll:
-        """Return the claim for all values with a smaller measure: the induction hypothesis."""
+        """Return the proposition for all values with a smaller measure: the induction hypothesis."""
         formula, premise, conclusion = self.parts()
         free = free_variables(formula).values()
         smaller = [Variable(f"smaller_{variable.name}", variable.sort) for variable in formula.variables]
@@ -401,24 +402,26 @@ class Derivation:
         return for_all(smaller, implies(all_of(is_smaller, renamed(premise)), renamed(conclusion)), *patterns)
 
 
-Lemma = Claim | Derivation
+Lemma = Proposition | Derivation
 
 
 @dataclass(frozen=True)
 class Specification:
-    """A system and its claimed properties.
+    """A system and its properties.
 
     `safety` lists the properties that users rely on. They follow from `invariants`, which every action preserves, and
-    from `derived` claims, which follow from the invariants. `steps` are claims about two consecutive states. `lemmas`
-    are intermediate claims by action name; each is proved from the invariants, the guard and the lemmas before it.
+    from `derived` propositions, which follow from the invariants. `steps` are propositions about two consecutive
+    states. `lemmas` are intermediate propositions by action name; each is proved from the invariants, the guard and the
+    lemmas before
+    it.
     """
 
     functions: tuple[Function, ...]
-    axioms: tuple[Claim, ...]
+    axioms: tuple[Proposition, ...]
     actions: tuple[Action, ...]
-    safety: tuple[Claim, ...]
-    invariants: tuple[Claim, ...]
-    steps: tuple[Claim, ...]
+    safety: tuple[Proposition, ...]
+    invariants: tuple[Proposition, ...]
+    steps: tuple[Proposition, ...]
     lemmas: Mapping[str, tuple[Lemma, ...]] = field(default_factory=dict)
     derived: tuple[Derivation, ...] = ()
 

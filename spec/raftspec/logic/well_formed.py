@@ -9,24 +9,30 @@ from raftspec.logic.language import *
 def faults(specification: Specification) -> tuple[str, ...]:
     """Return descriptions of all well-formedness errors.
 
-    Names must be unique: a second action or claim with the same name might never be checked. Claims must have no free
-    variables, which would be captured where the claim is proved. Guards and assignments to real state must not read
-    ghost functions. Axioms must not depend on the state.
+    Names must be unique: a second action or proposition with the same name might never be checked. Propositions must
+    have no free variables, which would be captured where the proposition is proved. Guards and assignments to real
+    state must not read ghost functions. Axioms must not depend on the state.
     """
     return (
         *name_faults(specification),
         *(fault for action in specification.actions for fault in action_faults(action)),
-        *claim_faults(specification),
+        *proposition_faults(specification),
     )
 
 
 def name_faults(specification: Specification) -> Iterator[str]:
-    derived = [derivation.claim for derivation in specification.derived]
-    claims = (*specification.axioms, *specification.invariants, *derived, *specification.safety, *specification.steps)
+    derived = [derivation.proposition for derivation in specification.derived]
+    propositions = (
+        *specification.axioms,
+        *specification.invariants,
+        *derived,
+        *specification.safety,
+        *specification.steps,
+    )
     named: dict[str, Iterable[str]] = {
         "functions": [function.name for function in specification.functions],
         "actions": [action.name for action in specification.actions],
-        "claims": [claim.name for claim in claims],
+        "propositions": [proposition.name for proposition in propositions],
         **{f"lemmas of {name}": [lemma.name for lemma in lemmas] for name, lemmas in specification.lemmas.items()},
     }
     for what, names in named.items():
@@ -60,16 +66,18 @@ def assignment_faults(action: Action, assignment: Assignment, parameters: set[st
         yield from expression_faults(what, expression, known, may_read_ghosts=function.kind is Kind.GHOST)
 
 
-def claim_faults(specification: Specification) -> Iterator[str]:
+def proposition_faults(specification: Specification) -> Iterator[str]:
     for axiom in specification.axioms:
         if any(function.kind is not Kind.CONSTANT for function in functions_in(axiom.formula)):
             yield f"axiom {axiom.name!r} depends on the state: state it as an invariant, and prove it"
-    for claim in (*specification.axioms, *specification.invariants, *specification.safety):
-        yield from expression_faults(f"claim {claim.name!r}", claim.formula, set())
-    for claim in specification.steps:
-        yield from expression_faults(f"claim {claim.name!r}", claim.formula, set(), may_speak_of_after=True)
+    for proposition in (*specification.axioms, *specification.invariants, *specification.safety):
+        yield from expression_faults(f"proposition {proposition.name!r}", proposition.formula, set())
+    for proposition in specification.steps:
+        yield from expression_faults(
+            f"proposition {proposition.name!r}", proposition.formula, set(), may_speak_of_after=True
+        )
     for derivation in specification.derived:
-        yield from derivation_faults(f"claim {derivation.name!r}", derivation, set())
+        yield from derivation_faults(f"proposition {derivation.name!r}", derivation, set())
     for action in specification.actions:
         yield from lemma_faults(action, specification.lemmas.get(action.name, ()))
 
@@ -92,8 +100,8 @@ def lemma_faults(action: Action, lemmas: Sequence[Lemma]) -> Iterator[str]:
 
 
 def derivation_faults(what: str, derivation: Derivation, parameters: set[str]) -> Iterator[str]:
-    """Yield errors for a claim that is derived, its measure, and the steps of its proof."""
-    yield from expression_faults(what, derivation.claim.formula, parameters)
+    """Yield errors for a proposition that is derived, its measure, and the steps of its proof."""
+    yield from expression_faults(what, derivation.proposition.formula, parameters)
     variables = {variable.name for variable in derivation.parts()[0].variables}
     for name in sorted(variables & parameters):
         yield f"{what}: the variable {name} is also a parameter of the action"

@@ -68,7 +68,7 @@ def test_a_module_has_the_name_of_its_file(tmp_path: Path, capsys: pytest.Captur
     code, _, err = run(["spec", "--format", "tla", "--output", str(tmp_path / "not-mine.tla")], capsys)
     assert (code, err) == (
         2,
-        "raftproof: 'not-mine' is not a valid name of a TLA+ module: expected letters, digits and _\n",
+        "raftproof: invalid TLA+ module name 'not-mine': expected a letter, then letters, digits and _\n",
     )
 
 

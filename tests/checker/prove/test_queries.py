@@ -6,7 +6,7 @@ import pytest
 import z3
 
 from raftproof.prove.queries import Query, answer_of, ask
-from raftproof.prove.safety.finite import FiniteSearch, Size
+from raftproof.prove.safety.finite import FiniteSearch, UniverseSize
 from raftproof.prove.safety.portfolio import SHORT_RLIMIT, Portfolio
 from raftspec.proof import RAFT
 from tests.checker.prove.safety.test_induction import OBLIGATIONS
@@ -31,6 +31,6 @@ def test_no_query_has_a_limit_in_time(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(z3.Solver, "set", recorded)
     ask(Query("one is one", z3.IntVal(1) == z3.IntVal(1)))
     Portfolio(RAFT).search(OBLIGATIONS[-1], SHORT_RLIMIT)
-    FiniteSearch(RAFT, Size(1, 2)).counterexample([OBLIGATIONS[-1]])
+    FiniteSearch(RAFT, UniverseSize(1, 2)).counterexample([OBLIGATIONS[-1]])
     assert "rlimit" in options
     assert "timeout" not in options

@@ -105,8 +105,13 @@ def larger(inner: st.SearchStrategy[Expression]) -> st.SearchStrategy[Expression
         several.map(lambda formulas: any_of(*formulas)),
         st.builds(implies, inner, inner),
         st.builds(for_all, variables, inner),
-        st.builds(lambda v, premises, claim: for_all(v, implies(all_of(*premises), claim)), variables, several, inner),
-        st.builds(lambda v, premise, claim: for_all(v, implies(premise, claim)), variables, inner, inner),
+        st.builds(
+            lambda v, premises, proposition: for_all(v, implies(all_of(*premises), proposition)),
+            variables,
+            several,
+            inner,
+        ),
+        st.builds(lambda v, premise, proposition: for_all(v, implies(premise, proposition)), variables, inner, inner),
     )
 
 
@@ -178,11 +183,12 @@ class Plain:
         "implies": lambda premise, conclusion: (premise, conclusion) != (True, False),
     }
 
-    def claim(self, claim: ForAll, names: Mapping[str, Any]) -> bool:
-        domains = [UNIVERSE.domain(variable.sort) for variable in claim.variables]
-        known = [variable.name for variable in claim.variables]
+    def proposition(self, quantified: ForAll, names: Mapping[str, Any]) -> bool:
+        domains = [UNIVERSE.domain(variable.sort) for variable in quantified.variables]
+        known = [variable.name for variable in quantified.variables]
         values = [
-            self.value(claim.body, {**names, **dict(zip(known, chosen, strict=True))}) for chosen in product(*domains)
+            self.value(quantified.body, {**names, **dict(zip(known, chosen, strict=True))})
+            for chosen in product(*domains)
         ]
         return False not in values
 
@@ -192,7 +198,7 @@ class Plain:
         Apply: apply,
         Call: call,
         Operator: operate,
-        ForAll: claim,
+        ForAll: proposition,
     }
 
 
@@ -207,15 +213,15 @@ def test_formulas_mean_what_their_definitions_say(formula: Expression, state: St
 @given(
     chosen=variables,
     premises=st.lists(st.one_of(atoms, comparisons), max_size=4),
-    claim=formulas,
+    proposition=formulas,
     state=states(),
     after=states(),
 )
 @settings(max_examples=cases(200, part=4), derandomize=True)
 def test_premises_leave_out_only_what_they_exclude(
-    chosen: Sequence[Variable], premises: Sequence[Expression], claim: Expression, state: State, after: State
+    chosen: Sequence[Variable], premises: Sequence[Expression], proposition: Expression, state: State, after: State
 ) -> None:
-    formula = for_all(chosen, implies(all_of(*premises), claim))
+    formula = for_all(chosen, implies(all_of(*premises), proposition))
     found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert found == Plain(state, after).value(formula, OUTER)
 
@@ -233,8 +239,10 @@ def test_a_premise_that_is_evaluated_too_early_is_noticed(monkeypatch: pytest.Mo
         found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, EMPTY, **OUTER)
         return bool(found != Plain(state, state).value(formula, OUTER))
 
-    claims = st.builds(lambda v, premise: for_all(v, implies(premise, FALSE)), variables, here)
-    find(st.tuples(claims, states()), differs, settings=settings(max_examples=200, derandomize=True, database=None))
+    propositions = st.builds(lambda v, premise: for_all(v, implies(premise, FALSE)), variables, here)
+    find(
+        st.tuples(propositions, states()), differs, settings=settings(max_examples=200, derandomize=True, database=None)
+    )
 
 
 # Assignments

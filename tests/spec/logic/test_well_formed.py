@@ -7,7 +7,18 @@ import pytest
 
 from raftproof.errors import ModelError
 from raftproof.prove import prove_raft
-from raftspec.logic import TRUE, Action, Claim, Definition, Derivation, Lemma, Specification, any_of, for_all, implies
+from raftspec.logic import (
+    TRUE,
+    Action,
+    Definition,
+    Derivation,
+    Lemma,
+    Proposition,
+    Specification,
+    any_of,
+    for_all,
+    implies,
+)
 from raftspec.logic.well_formed import action_faults, faults
 from raftspec.proof import RAFT
 from raftspec.raft import (
@@ -39,31 +50,31 @@ def with_update(*assignments: object) -> Specification:
 
 
 def with_step(formula: object) -> Specification:
-    return replace(RAFT, steps=(*RAFT.steps, Claim("New", formula, "New.")))  # type: ignore[arg-type]
+    return replace(RAFT, steps=(*RAFT.steps, Proposition("New", formula, "New.")))  # type: ignore[arg-type]
 
 
 def with_lemmas(*lemmas: Lemma) -> Specification:
     return replace(RAFT, lemmas={"Timeout": lemmas})
 
 
-NEVER_BACK = Claim("never back", current_term[n] <= current_term.after[n], "")
-NOBODY_LEADS = Claim("nobody leads", for_all([p], implies(leader[p], ~leader[p])), "")
+NEVER_BACK = Proposition("never back", current_term[n] <= current_term.after[n], "")
+NOBODY_LEADS = Proposition("nobody leads", for_all([p], implies(leader[p], ~leader[p])), "")
 
 ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
     "two actions of a name": (
         replace(RAFT, actions=(*RAFT.actions, Action("Restart", "", "", (n,), {}, (last_index[n].becomes(0),)))),
         "2 actions are named 'Restart'",
     ),
-    "two claims of a name": (
-        replace(RAFT, invariants=(*RAFT.invariants, Claim("Voters Voted", TRUE, ""))),
-        "2 claims are named 'Voters Voted'",
+    "two propositions of a name": (
+        replace(RAFT, invariants=(*RAFT.invariants, Proposition("Voters Voted", TRUE, ""))),
+        "2 propositions are named 'Voters Voted'",
     ),
     "two lemmas of a name": (
-        replace(RAFT, lemmas={"Timeout": (Claim("a", TRUE, ""), Claim("a", TRUE, ""))}),
+        replace(RAFT, lemmas={"Timeout": (Proposition("a", TRUE, ""), Proposition("a", TRUE, ""))}),
         "2 lemmas of Timeout are named 'a'",
     ),
     "a lemma of nothing": (
-        replace(RAFT, lemmas={"TimeOut": (Claim("a", TRUE, ""),)}),
+        replace(RAFT, lemmas={"TimeOut": (Proposition("a", TRUE, ""),)}),
         "there are lemmas of TimeOut, which is not an action",
     ),
     "a guard that reads a ghost": (
@@ -75,9 +86,9 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
         "Restart's assignment to voted reads elected, a history variable of the proof",
     ),
     "a free variable in a guard": (with_guard(leader[p]), "guard 'new' of Timeout: the variable p is not bound"),
-    "a free variable in a step claim": (
+    "a free variable in a step proposition": (
         with_step(for_all([m], implies(append_sent.after[m], any_of(append_sent[m], leader[n])))),
-        "claim 'New': the variable n is not bound",
+        "proposition 'New': the variable n is not bound",
     ),
     "a free variable in a definition": (
         with_step(for_all([n], Definition("odd", (n,), leader[p], "")(n))),
@@ -93,16 +104,16 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
         "Restart's assignment to term_of changes a constant",
     ),
     "an axiom about the state": (
-        replace(RAFT, axioms=(*RAFT.axioms, Claim("Nobody", for_all([n], ~leader[n]), ""))),
+        replace(RAFT, axioms=(*RAFT.axioms, Proposition("Nobody", for_all([n], ~leader[n]), ""))),
         "axiom 'Nobody' depends on the state: state it as an invariant, and prove it",
     ),
     "a state that speaks of the next": (
-        replace(RAFT, safety=(*RAFT.safety, Claim("New", for_all([n], leader.after[n]), ""))),
-        "claim 'New' refers to the state after a step",
+        replace(RAFT, safety=(*RAFT.safety, Proposition("New", for_all([n], leader.after[n]), ""))),
+        "proposition 'New' refers to the state after a step",
     ),
     "a step of a derivation with a free variable": (
-        replace(RAFT, derived=(Derivation(NOBODY_LEADS, steps=(Claim("", leader[n], ""),)),)),
-        "claim 'nobody leads': the variable n is not bound",
+        replace(RAFT, derived=(Derivation(NOBODY_LEADS, steps=(Proposition("", leader[n], ""),)),)),
+        "proposition 'nobody leads': the variable n is not bound",
     ),
     "a derivation about the next state": (
         with_lemmas(Derivation(NOBODY_LEADS, steps=(NEVER_BACK,))),
@@ -113,7 +124,7 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
         "lemma 'never back' of Timeout refers to the state after a step",
     ),
     "a derivation about a parameter": (
-        with_lemmas(Derivation(Claim("nobody leads", for_all([n], implies(leader[n], ~leader[n])), ""))),
+        with_lemmas(Derivation(Proposition("nobody leads", for_all([n], implies(leader[n], ~leader[n])), ""))),
         "lemma 'nobody leads' of Timeout: the variable n is also a parameter of the action",
     ),
     "two parameters of a name": (
@@ -127,7 +138,7 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
 def test_what_is_not_well_formed_is_refused(name: str) -> None:
     specification, says = ILL_FORMED[name]
     assert says in faults(specification)
-    with pytest.raises(ModelError, match="not well formed"):
+    with pytest.raises(ModelError, match="invalid specification"):
         prove_raft({}, specification)
 
 

@@ -2,17 +2,17 @@
 
 import re
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 import raftspec.proof
 import raftspec.raft
 from raftspec.logic import (
-    Claim,
     Definition,
     Expression,
     ForAll,
     Function,
     Kind,
+    Proposition,
     Sort,
     Specification,
     Variable,
@@ -28,28 +28,28 @@ class Group:
     title: str
     name: str
     meaning: str
-    functions: tuple[Function, ...]
+    functions: tuple[Function, ...] = ()
 
 
 @dataclass(frozen=True)
 class Chapter:
-    """Claims of one kind, with a title and a meaning."""
+    """Propositions of one kind, with a title and a meaning."""
 
     title: str
     meaning: str
-    claims: tuple[Claim, ...]
+    propositions: tuple[Proposition, ...]
 
 
 GROUPS = {
-    Kind.CONSTANT: ("Constants", "constants", "The same in all states."),
-    Kind.PERSISTENT: ("Persistent state", "persistent", "On disk: it survives a crash."),
-    Kind.VOLATILE: ("Volatile state", "volatile", "In memory: a crash resets it."),
-    Kind.MESSAGE: (
+    Kind.CONSTANT: Group("Constants", "constants", "The same in all states."),
+    Kind.PERSISTENT: Group("Persistent state", "persistent", "On disk: it survives a crash."),
+    Kind.VOLATILE: Group("Volatile state", "volatile", "In memory: a crash resets it."),
+    Kind.MESSAGE: Group(
         "Messages",
         "messages",
         "Sent messages are never removed: each may be received any number of times, in any order, or never.",
     ),
-    Kind.GHOST: (
+    Kind.GHOST: Group(
         "Ghost variables",
         "ghosts",
         "History for the proof: no guard and no assignment to other variables depends on it.",
@@ -62,20 +62,25 @@ def paragraphs(docstring: str | None) -> list[str]:
     return [" ".join(paragraph.split()) for paragraph in (docstring or "").strip().split("\n\n") if paragraph]
 
 
-INTRODUCTION, ARGUMENT = paragraphs(raftspec.raft.__doc__), paragraphs(raftspec.proof.__doc__)
-"""The scope of the model, and the argument for its safety."""
+INTRODUCTION = paragraphs(raftspec.raft.__doc__)
+"""The scope of the model."""
+
+ARGUMENT = paragraphs(raftspec.proof.__doc__)
+"""The argument for its safety."""
 
 
 def groups(specification: Specification) -> list[Group]:
     """Return the functions grouped by kind, without empty groups."""
-    found = [
-        Group(*texts, tuple(f for f in specification.functions if f.kind is kind)) for kind, texts in GROUPS.items()
-    ]
-    return [group for group in found if group.functions]
+    found = []
+    for kind, group in GROUPS.items():
+        functions = tuple(function for function in specification.functions if function.kind is kind)
+        if functions:
+            found.append(replace(group, functions=functions))
+    return found
 
 
 def chapters(specification: Specification) -> list[Chapter]:
-    """Return all claims except lemmas, grouped by kind, without empty groups."""
+    """Return all propositions except lemmas, grouped by kind, without empty groups."""
     found = [
         Chapter("Axioms", "Assumptions.", specification.axioms),
         Chapter("Safety", "Guarantees to users, true in every reachable state.", specification.safety),
@@ -86,12 +91,12 @@ def chapters(specification: Specification) -> list[Chapter]:
             specification.invariants,
         ),
         Chapter(
-            "Derived claims",
+            "Derived properties",
             "They follow from the invariants in every state, by induction on terms and indexes.",
-            tuple(derivation.claim for derivation in specification.derived),
+            tuple(derivation.proposition for derivation in specification.derived),
         ),
     ]
-    return [chapter for chapter in found if chapter.claims]
+    return [chapter for chapter in found if chapter.propositions]
 
 
 def formulas(specification: Specification) -> Iterator[Expression]:
@@ -100,7 +105,7 @@ def formulas(specification: Specification) -> Iterator[Expression]:
         for assignment in action.update:
             yield from (*assignment.arguments, assignment.value, assignment.where)
     for chapter in chapters(specification):
-        yield from (claim.formula for claim in chapter.claims)
+        yield from (proposition.formula for proposition in chapter.propositions)
 
 
 def definitions(specification: Specification) -> list[Definition]:

@@ -5,7 +5,18 @@ from textwrap import fill, indent
 
 from raftproof.prove.export import contents
 from raftproof.prove.export.notation import TEXT, formula_text
-from raftspec.logic import Action, Apply, Call, Claim, Definition, Expression, Kind, Specification
+from raftspec.logic import (
+    Action,
+    Apply,
+    Call,
+    Definition,
+    Expression,
+    Function,
+    Kind,
+    Proposition,
+    Specification,
+    Variable,
+)
 from raftspec.proof import RAFT
 
 WIDTH = 100
@@ -25,7 +36,18 @@ HOW_TO_READ = (
 
 
 def specification_text(specification: Specification = RAFT) -> str:
-    """Return the specification as Markdown, with mathematical signs in the formulas."""
+    """Return a specification as Markdown, with mathematical signs in the formulas.
+
+    Args:
+        specification: The specification to print, by default that of Raft.
+
+    Returns:
+        The text of the document.
+
+    Example:
+        >>> specification_text().splitlines()[0]
+        '# The specification of Raft'
+    """
     return "\n\n".join(Document(specification).blocks()) + "\n"
 
 
@@ -41,9 +63,7 @@ class Document:
         yield "## How to read it"
         state, actions = map(paragraph, HOW_TO_READ)
         yield state
-        names = contents.names_of_sorts(self.specification).items()
-        rows = [(s.name + " (a number)" * s.is_number, ", ".join(f"`{name}`" for name in names)) for s, names in names]
-        yield table(("type", "variables"), rows)
+        yield self.sorts()
         yield actions
         yield self.signs()
         yield "## State"
@@ -51,21 +71,35 @@ class Document:
         for group in contents.groups(self.specification):
             yield f"### {group.title}"
             yield paragraph(group.meaning)
-            functions = [(f, Apply(f, contents.argument_names(variables, f))) for f in group.functions]
-            cells = [(f"`{formula_text(a)}`", f.result.name, contents.first_value(f), f.meaning) for f, a in functions]
-            yield table(("function", "value", "initially", "meaning"), cells)
+            yield self.functions(group.functions, variables)
         yield "## Definitions"
         yield "\n".join(map(self.definition, contents.definitions(self.specification)))
         yield "## Actions"
         yield paragraph("Initially, all functions have the values in the tables. Then actions happen in any order.")
         for action in self.specification.actions:
             yield from self.action(action)
-        yield "## Claims"
+        yield "## Properties"
         yield from map(paragraph, contents.ARGUMENT)
         for chapter in contents.chapters(self.specification):
             yield f"### {chapter.title}"
             yield paragraph(chapter.meaning)
-            yield from self.claims(chapter.claims)
+            yield from self.propositions(chapter.propositions)
+
+    def sorts(self) -> str:
+        """Return the table of the sorts and their variables."""
+        rows = []
+        for sort, names in contents.names_of_sorts(self.specification).items():
+            title = f"{sort.name} (a number)" if sort.is_number else sort.name
+            rows.append((title, ", ".join(f"`{name}`" for name in names)))
+        return table(("type", "variables"), rows)
+
+    def functions(self, functions: Iterable[Function], variables: Sequence[Variable]) -> str:
+        """Return a table of functions, each applied to some of the variables."""
+        rows = []
+        for function in functions:
+            applied = formula_text(Apply(function, contents.argument_names(variables, function)))
+            rows.append((f"`{applied}`", function.result.name, contents.first_value(function), function.meaning))
+        return table(("function", "value", "initially", "meaning"), rows)
 
     def definition(self, definition: Definition) -> str:
         head, body = map(TEXT.one_line, (Call(definition, definition.parameters), definition.body))
@@ -95,11 +129,11 @@ class Document:
             return f"- {name}: `{TEXT.one_line(guard)}`"
         return f"- {name}:\n{indent(self.block(guard), '  ')}"
 
-    def claims(self, claims: Iterable[Claim]) -> Iterator[str]:
-        for claim in claims:
-            source = f" ({claim.source})" if claim.source else ""
-            yield paragraph(f"**{claim.name}.** {claim.meaning}{source}")
-            yield self.block(claim.formula)
+    def propositions(self, propositions: Iterable[Proposition]) -> Iterator[str]:
+        for proposition in propositions:
+            source = f" ({proposition.source})" if proposition.source else ""
+            yield paragraph(f"**{proposition.name}.** {proposition.meaning}{source}")
+            yield self.block(proposition.formula)
 
     def block(self, expression: Expression) -> str:
         """Return a displayed formula, wrapped if necessary."""

@@ -124,7 +124,8 @@ class Notation:
                     return self.printed(items[0]) if items else Printed(self.signs.words[sign == "and"])
                 word = f" {self.signs.words[sign]} "
                 return Printed(word.join(self.within(item, Level.NEGATION) for item in items), Level.JUNCTION)
-        (left, right), (least_left, least_right) = expression.operands, least_levels(expression)
+        left, right = expression.operands
+        least_left, least_right = least_levels(expression)
         text = f"{self.within(left, least_left)} {self.signs.words[expression.sign]} {self.within(right, least_right)}"
         return Printed(text, {"+": Level.SUM, "implies": Level.IMPLICATION}.get(expression.sign, Level.COMPARISON))
 
@@ -141,7 +142,8 @@ class Notation:
     def _chained(self, parts: Sequence[Expression]) -> list[Expression]:
         items: list[Expression] = []
         for part in parts:
-            before, after = links_of(items[-1]) if items else (), links_of(part)
+            before = links_of(items[-1]) if items else ()
+            after = links_of(part)
             if before and after and self.one_line(before[-1].operands[1]) == self.one_line(after[0].operands[0]):
                 items[-1] = Chain((*before, *after))
             else:
@@ -157,7 +159,9 @@ class Notation:
         text = f"({value.text})" if Level.WIDEST < value.level < Level.SUM else value.text
         free = self.bound([a for a in assignment.arguments if action.is_everywhere(a)])
         where = "" if assignment.where is TRUE else self.one_line(assignment.where)
-        condition = (", for all " + free if free else "") + ((" with " if free else ", if ") + where if where else "")
+        condition = f", for all {free}" if free else ""
+        if where:
+            condition += f" with {where}" if free else f", if {where}"
         return f"{self.one_line(Apply(assignment.function, assignment.arguments))} := {text}{condition}"
 
     # Line breaks
@@ -187,7 +191,8 @@ class Notation:
         return self.lines(expression, width) if is_free else [self.within(expression, least)]
 
     def _lines_of_junction(self, junction: Operator, width: int) -> list[str]:
-        items, wrapped = self.items(junction), list[str]()
+        items = self.items(junction)
+        wrapped: list[str] = []
         if len(items) < 2:
             return self.lines(items[0], width) if items else [self.one_line(junction)]
         for item in items:
@@ -212,8 +217,8 @@ def prime(apply: Apply) -> str:
 def least_levels(infix: Operator) -> tuple[Level, Level]:
     """Return the loosest levels that the two operands may have without parentheses."""
     if infix.sign == "implies":
-        return Level.JUNCTION, Level.WIDEST if isinstance(infix.operands[1], ForAll) else Level.JUNCTION
-    return Level.SUM, Level.ATOM if infix.sign == "+" else Level.SUM
+        return Level.JUNCTION, (Level.WIDEST if isinstance(infix.operands[1], ForAll) else Level.JUNCTION)
+    return Level.SUM, (Level.ATOM if infix.sign == "+" else Level.SUM)
 
 
 def links_of(expression: Expression) -> tuple[Operator, ...]:
@@ -235,17 +240,38 @@ def flattened(junction: Operator) -> list[Expression]:
 TEXT = Notation(
     Signs(
         words={
-            "and": "∧", "or": "∨", "not": "¬", "implies": "⇒", "=": "=", "!=": "≠", "<=": "≤", "<": "<", "+": "+",
-            True: "true", False: "false",
+            "and": "∧",
+            "or": "∨",
+            "not": "¬",
+            "implies": "⇒",
+            "=": "=",
+            "!=": "≠",
+            "<=": "≤",
+            "<": "<",
+            "+": "+",
+            True: "true",
+            False: "false",
         },
         quantifier="∀ %s:",
         choice=("if", "then", "else"),
         step="  ",
     )
-)  # fmt: skip
+)
 """Mathematical symbols."""
 
 
 def formula_text(expression: Expression) -> str:
-    """Return a formula on one line, such as "∀ p: member[p, q] ⇒ votes_granted[n, p]"."""
+    """Return a formula on one line, with mathematical signs.
+
+    Args:
+        expression: A formula or a term of `raftspec.logic`.
+
+    Returns:
+        The text, with as few parentheses as the precedence allows.
+
+    Example:
+        >>> from raftspec.raft import for_all, implies, member, n, p, q, votes_granted
+        >>> formula_text(for_all([p], implies(member[p, q], votes_granted[n, p])))
+        '∀ p: member[p, q] ⇒ votes_granted[n, p]'
+    """
     return TEXT.one_line(expression)

@@ -9,7 +9,7 @@ from textwrap import wrap
 from raftproof.errors import UsageError
 from raftproof.prove.export import contents
 from raftproof.prove.export.tla_notation import WIDTH, TlaNotation, is_set, sort_text
-from raftspec.logic import BOOLEAN, Action, Apply, Claim, Function, Sort, Specification, Variable
+from raftspec.logic import BOOLEAN, Action, Apply, Function, Proposition, Sort, Specification, Variable
 from raftspec.proof import RAFT
 from raftspec.raft import when_appended
 from raftspec.universe import VoterSets, smallest_quorums
@@ -89,12 +89,43 @@ class TlcModel:
 
 
 def tla_module(specification: Specification = RAFT, name: str = "Raft") -> str:
-    """Return the specification as a TLA+ module. The file must have the same name as the module."""
+    """Return a specification as a TLA+ module.
+
+    Args:
+        specification: The specification to translate, by default that of Raft.
+        name: The name of the module. TLC requires that its file has the same name.
+
+    Returns:
+        The text of the .tla file.
+
+    Raises:
+        UsageError: The name is not valid in TLA+.
+
+    Example:
+        >>> " MODULE Raft " in tla_module()
+        True
+    """
     return Module(specification, name).text()
 
 
 def tla_config(specification: Specification = RAFT, model: TlcModel | None = None, name: str = "Raft") -> str:
-    """Return a TLC configuration for a small model, by default a cluster of two servers."""
+    """Return a TLC configuration for a small model of `tla_module`.
+
+    Args:
+        specification: The specification of the module.
+        model: The size of the model, by default a cluster of two servers.
+        name: The name of the module.
+
+    Returns:
+        The text of the .cfg file.
+
+    Raises:
+        UsageError: The name is not valid in TLA+.
+
+    Example:
+        >>> "Server = {s1, s2, s3}" in tla_config(model=TlcModel(servers=3))
+        True
+    """
     return Module(specification, name).config(model or TlcModel())
 
 
@@ -103,7 +134,7 @@ class Module:
 
     def __init__(self, specification: Specification, name: str) -> None:
         if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]*", name):
-            raise UsageError(f"{name!r} is not a valid name of a TLA+ module: expected letters, digits and _")
+            raise UsageError(f"invalid TLA+ module name {name!r}: expected a letter, then letters, digits and _")
         self.specification, self.name = specification, name
         self.notation = TlaNotation()
         self.groups = [group for group in contents.groups(specification) if group.name != "constants"]
@@ -114,9 +145,17 @@ class Module:
     def text(self) -> str:
         title = f" MODULE {self.name} "
         sections = (
-            self.head(), self.constants(), self.declarations(), self.types(), self.definitions(), self.initial(),
-            self.actions(), self.next(), self.claims(), self.bounds(),
-        )  # fmt: skip
+            self.head(),
+            self.constants(),
+            self.declarations(),
+            self.types(),
+            self.definitions(),
+            self.initial(),
+            self.actions(),
+            self.next(),
+            self.propositions(),
+            self.bounds(),
+        )
         lines = [title.center(WIDTH + len(INDENT), "-")]
         for section in sections:
             lines.extend(["", "\n".join(section).rstrip("\n")])
@@ -133,9 +172,9 @@ class Module:
             "SPECIFICATION Spec",
             "CONSTRAINTS WithinBounds WithoutHints",
             "INVARIANTS",
-            *(INDENT + name for name in ["TypeOK", *map(camel_case, self.state_claims())]),
+            *(INDENT + name for name in ["TypeOK", *map(camel_case, self.state_propositions())]),
             "PROPERTIES",
-            *(INDENT + camel_case(claim) for claim in self.specification.steps),
+            *(INDENT + camel_case(proposition) for proposition in self.specification.steps),
         ]
         return "\n".join(lines) + "\n"
 
@@ -169,8 +208,8 @@ class Module:
         for function in self.specification.functions:
             if function.name in HELPERS:
                 yield from ["", *comment(function.meaning), HELPERS[function.name]]
-        for claim in self.specification.axioms:
-            yield from ["", *self.claim(claim, "ASSUME ")]
+        for proposition in self.specification.axioms:
+            yield from ["", *self.proposition(proposition, "ASSUME ")]
 
     def declarations(self) -> Iterator[str]:
         yield "VARIABLES"
@@ -264,25 +303,25 @@ class Module:
             yield f"{INDENT}\\/ {bound}{call(action.name, action.parameters)}"
         yield from ["", "Spec == Init /\\ [][Next]_vars"]
 
-    def claims(self) -> Iterator[str]:
-        """Yield all claims but the axioms, each as an operator."""
+    def propositions(self) -> Iterator[str]:
+        """Yield all propositions but the axioms, each as an operator."""
         for chapter in contents.chapters(self.specification):
-            if chapter.claims != self.specification.axioms:
+            if chapter.propositions != self.specification.axioms:
                 yield from [*comment(f"{chapter.title}. {chapter.meaning}"), ""]
-                for claim in chapter.claims:
-                    yield from [*self.claim(claim, is_step=claim in self.specification.steps), ""]
+                for proposition in chapter.propositions:
+                    yield from [*self.proposition(proposition, is_step=proposition in self.specification.steps), ""]
         yield from conjunction("Safety", map(camel_case, self.specification.safety))
         yield ""
         yield from comment("The inductive invariant.")
         yield from conjunction("Inv", map(camel_case, self.specification.invariants))
 
-    def claim(self, claim: Claim, keyword: str = "", is_step: bool = False) -> list[str]:
-        """Return a claim as an operator; for steps, as a temporal property: true of all that change something."""
-        lines = self.notation.lines(claim.formula, WIDTH)
+    def proposition(self, proposition: Proposition, keyword: str = "", is_step: bool = False) -> list[str]:
+        """Return a proposition as an operator; for steps, as a temporal property: true of all that change something."""
+        lines = self.notation.lines(proposition.formula, WIDTH)
         if is_step:
             lines = [f"[][{lines[0]}", *self.notation.indented(lines[1:])]
             lines[-1] += "]_vars"
-        return [*comment(about(claim)), *laid_out(f"{keyword}{camel_case(claim)} ==", lines)]
+        return [*comment(about(proposition)), *laid_out(f"{keyword}{camel_case(proposition)} ==", lines)]
 
     def bounds(self) -> Iterator[str]:
         """Yield the state constraint for TLC."""
@@ -313,9 +352,9 @@ class Module:
         """Return the names of the constants that are true or false."""
         return ["WhenAppended"] if when_appended in self.specification.functions else []
 
-    def state_claims(self) -> list[Claim]:
-        """Return the claims that TLC checks in every state."""
-        derived = (derivation.claim for derivation in self.specification.derived)
+    def state_propositions(self) -> list[Proposition]:
+        """Return the propositions that TLC checks in every state."""
+        derived = (derivation.proposition for derivation in self.specification.derived)
         return [*self.specification.safety, *self.specification.invariants, *derived]
 
 
@@ -334,13 +373,13 @@ def conjunction(name: str, operators: Iterable[str]) -> list[str]:
     return [f"{name} ==", *([f"{INDENT}/\\ {operator}" for operator in operators] or [f"{INDENT}TRUE"])]
 
 
-def about(claim: Claim) -> str:
-    return f"{claim.meaning} ({claim.source})" if claim.source else claim.meaning
+def about(proposition: Proposition) -> str:
+    return f"{proposition.meaning} ({proposition.source})" if proposition.source else proposition.meaning
 
 
-def camel_case(claim: Claim) -> str:
-    """Return a claim's operator name: "Leader's Log Is That" becomes LeadersLogIsThat."""
-    words = re.findall(r"\w+", claim.name.replace("'", ""))
+def camel_case(proposition: Proposition) -> str:
+    """Return a proposition's operator name: "Leader's Log Is That" becomes LeadersLogIsThat."""
+    words = re.findall(r"\w+", proposition.name.replace("'", ""))
     return "".join(word[0].upper() + word[1:] for word in words)
 
 

@@ -11,14 +11,23 @@ from raftspec.logic import BOOLEAN, TRUE, Action, Apply, Assignment, Expression,
 
 SIGNS = Signs(
     words={
-        "and": "/\\", "or": "\\/", "not": "~", "implies": "=>", "=": "=", "!=": "#", "<=": "<=", "<": "<", "+": "+",
-        True: "TRUE", False: "FALSE",
+        "and": "/\\",
+        "or": "\\/",
+        "not": "~",
+        "implies": "=>",
+        "=": "=",
+        "!=": "#",
+        "<=": "<=",
+        "<": "<",
+        "+": "+",
+        True: "TRUE",
+        False: "FALSE",
     },
     quantifier="\\A %s :",
     choice=("IF", "THEN", "ELSE"),
     step="   ",
     chains=False,
-)  # fmt: skip
+)
 
 WIDTH = 108
 
@@ -84,21 +93,22 @@ class TlaNotation(Notation):
         fixed = free.index(True) if True in free else len(free)
         if fixed == 0 or not all(free[fixed:]):
             raise NotImplementedError(f"{action.name} assigns {name} in a form that has no translation to TLA+")
-        open_, close, value = f"[{name} EXCEPT !", "]", assignment.value
-        open_ += "".join(f"[{self.one_line(argument)}]" for argument in assignment.arguments[:fixed]) + " = "
+        opening, close, value = f"[{name} EXCEPT !", "]", assignment.value
+        opening += "".join(f"[{self.one_line(argument)}]" for argument in assignment.arguments[:fixed]) + " = "
         for argument, sort in zip(assignment.arguments[fixed:], assignment.function.arguments[fixed:], strict=True):
-            open_, close = f"{open_}[{self.one_line(argument)} \\in {sort_text(sort)} |-> ", close + "]"
+            opening += f"[{self.one_line(argument)} \\in {sort_text(sort)} |-> "
+            close += "]"
         if assignment.where is not TRUE:
             value = if_else(assignment.where, value, Apply(assignment.function, assignment.arguments))
-        return self._enclosed(f"{name}' = {open_}", value, close)
+        return self._enclosed(f"{name}' = {opening}", value, close)
 
-    def _enclosed(self, open_: str, value: Expression, close: str) -> list[str]:
+    def _enclosed(self, opening: str, value: Expression, close: str) -> list[str]:
         """Return a value in brackets, wrapped if it is long."""
-        line = f"{open_}{self.one_line(value)}{close}"
+        line = f"{opening}{self.one_line(value)}{close}"
         if len(line) <= WIDTH:
             return [line]
         *lines, last = self.lines(value, 0)
-        return [open_.rstrip(), *self.indented([*lines, last + close])]
+        return [opening.rstrip(), *self.indented([*lines, last + close])]
 
 
 def sort_text(sort: Sort) -> str:

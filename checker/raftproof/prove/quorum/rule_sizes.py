@@ -9,7 +9,7 @@ import z3
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask
 from raftproof.prove.quorum.rule_text import RuleText
-from raftproof.prove.quorum.symbolic_int import Whole, whole
+from raftproof.prove.quorum.symbolic_int import HOW_TO_WRITE, SymbolicInt, symbolic_int
 from raftspec.quorum import majority
 
 CHECKED_UP_TO = 1_000
@@ -24,7 +24,7 @@ n = z3.Int("n")
 
 
 @dataclass(frozen=True)
-class Sizes:
+class QuorumSizes:
     """A rule and its quorum sizes: `sizes[n]` servers are a quorum of n; `sizes[0]` is unused.
 
     `formula` is the size for every n, and `defined` the condition for it to exist.
@@ -44,7 +44,7 @@ class Sizes:
         return z3.substitute(self.formula, (n, servers))
 
 
-def sizes_of(rule: QuorumRule | None) -> Sizes:
+def sizes_of(rule: QuorumRule | None) -> QuorumSizes:
     """Read a rule: a text, a function of n, or None for a majority.
 
     It is called with numbers and with a symbolic integer, and the results must agree. Raises UsageError if the rule
@@ -53,20 +53,26 @@ def sizes_of(rule: QuorumRule | None) -> Sizes:
     compute, text = function_of(rule)
     sizes = (0, *(executed(compute, text, servers) for servers in range(1, CHECKED_UP_TO + 1)))
     try:
-        result = whole(compute(Whole(n)))
+        result = symbolic_int(compute(SymbolicInt(n)))
     except UsageError:
         raise
     except Exception as error:
         reason = f"{type(error).__name__}: {error}"
-        raise UsageError(f"the formula of the rule {text} cannot be read from it ({reason})") from error
+        raise UsageError(f"invalid rule {text}: it fails for a symbolic n ({reason}); {HOW_TO_WRITE}") from error
     for servers in range(1, COMPARED_UP_TO + 1):
         value = z3.simplify(z3.substitute(result.term, (n, z3.IntVal(servers))))
         if not z3.is_int_value(value) or value.as_long() != sizes[servers]:
             raise UsageError(
-                f"the rule {text} gives {sizes[servers]} for n = {servers}, but its formula says {value}; "
-                "it must compute the same for every kind of number"
+                f"invalid rule {text}: it returns {sizes[servers]} for n = {servers}, but its formula gives {value}; "
+                "expected the same result for an integer and a symbolic n"
             )
-    return Sizes(text, compute, sizes, result.term, z3.simplify(result.defined))
+    return QuorumSizes(text, compute, sizes, result.term, z3.simplify(result.defined))
+
+
+def require_unambiguous(rule: QuorumRule | None, *separate_rules: QuorumRule | None) -> None:
+    """Raise UsageError if there is a rule for both kinds of quorums, and also one for a single kind."""
+    if rule is not None and any(each is not None for each in separate_rules):
+        raise UsageError("conflicting rules: expected one rule for both, or an election rule and a commit rule")
 
 
 def function_of(rule: QuorumRule | None) -> tuple[Callable[[Any], Any], str]:
@@ -77,7 +83,7 @@ def function_of(rule: QuorumRule | None) -> tuple[Callable[[Any], Any], str]:
         read = RuleText(rule)
         return read, read.text
     if not callable(rule):
-        raise UsageError(f"a rule is a text or a function of n, not {rule!r}")
+        raise UsageError(f"invalid rule {rule!r}: expected a text or a function of n")
     name = getattr(rule, "__name__", "rule")
     return rule, f"{name if name.isidentifier() else 'rule'}(n)"
 
@@ -87,17 +93,17 @@ def executed(compute: Callable[[Any], Any], text: str, servers: int) -> int:
     try:
         size = compute(servers)
     except ZeroDivisionError as error:
-        raise UsageError(f"the rule {text} divides by zero for n = {servers}") from error
+        raise UsageError(f"invalid rule {text}: it divides by zero for n = {servers}") from error
     except UsageError:
         raise
     except Exception as error:
-        raise UsageError(f"the rule {text} fails for n = {servers}: {type(error).__name__}: {error}") from error
+        raise UsageError(f"invalid rule {text}: it fails for n = {servers}: {type(error).__name__}: {error}") from error
     if not isinstance(size, int) or isinstance(size, bool):
-        raise UsageError(f"the rule {text} gives {size!r} for n = {servers}; a quorum is a whole number of servers")
+        raise UsageError(f"invalid rule {text}: it returns {size!r} for n = {servers}; expected an integer")
     return size
 
 
-def require_defined(rule: Sizes) -> str:
+def require_defined(rule: QuorumSizes) -> str:
     """Raise UsageError if a rule divides by zero for some n >= 1.
 
     Return the reason if Z3 gave up, else "".
@@ -105,7 +111,7 @@ def require_defined(rule: Sizes) -> str:
     answer = ask(Query("the rule has a value", rule.defined, (n >= 1,), (("n", n),)))
     if answer.verdict == "refuted":
         servers = least_size(z3.Not(rule.defined), answer.values["n"])
-        raise UsageError(f"the rule {rule.text} divides by zero for n = {servers}")
+        raise UsageError(f"invalid rule {rule.text}: it divides by zero for n = {servers}")
     return "" if answer.verdict == "proved" else answer.detail
 
 

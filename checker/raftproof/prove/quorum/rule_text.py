@@ -12,11 +12,11 @@ from itertools import pairwise
 from typing import Any
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.symbolic_int import Truth, Whole, chosen, whole
+from raftproof.prove.quorum.symbolic_int import SymbolicBool, SymbolicInt, chosen, symbolic_int
 
-LONGEST_TEXT = 200
-MOST_PARTS = 100
-GREATEST_NUMBER = 10**9
+MAX_CHARACTERS = 200
+MAX_NODES = 100
+MAX_NUMBER = 10**9
 
 ARITHMETIC: dict[type, Callable[[Any, Any], Any]] = {
     ast.Add: operator.add,
@@ -36,19 +36,19 @@ COMPARISONS: dict[type, Callable[[Any, Any], Any]] = {
 }
 CHOICES: dict[str, Callable[[Any, Any], Any]] = {"min": operator.le, "max": operator.ge}
 
-WHAT_IS_UNDERSTOOD = "a rule is made of n, whole numbers, + - * // %, parentheses, min, max and 'a if n > 3 else b'"
+EXPECTED = "expected an expression of n, integers, + - * // %, parentheses, min, max and 'a if n > 3 else b'"
 
 Compute = Callable[[Any], Any]
-"""Computes the value of an expression from n, an int or a Whole."""
+"""Computes the value of an expression from n, an int or a SymbolicInt."""
 
-INSTEAD: dict[type, str] = {
+ADVICE: dict[type, str] = {
     ast.Div: "/ gives a fraction: write //, which rounds down",
-    ast.Pow: "** is not understood: write a product",
+    ast.Pow: "** is not supported: write a product",
 }
 
 
 class RuleText:
-    """A parsed quorum rule, callable with a number of servers or a symbolic one (`Whole`).
+    """A parsed quorum rule, callable with a number of servers or a symbolic one (`SymbolicInt`).
 
     Raises UsageError if the text is invalid. A call may raise ZeroDivisionError.
     """
@@ -63,17 +63,17 @@ class RuleText:
 
 def parsed(text: str) -> ast.expr:
     if not text:
-        raise UsageError(f"the rule is empty; {WHAT_IS_UNDERSTOOD}")
-    if len(text) > LONGEST_TEXT:
-        raise UsageError(f"the rule has {len(text):,} characters, expected at most {LONGEST_TEXT}")
+        raise UsageError(f"invalid rule '': {EXPECTED}")
+    if len(text) > MAX_CHARACTERS:
+        raise UsageError(f"invalid rule {shown(text)}: expected at most {MAX_CHARACTERS} characters, got {len(text):,}")
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             tree = ast.parse(text, mode="eval").body
     except (SyntaxError, ValueError, MemoryError, RecursionError) as error:
-        raise UsageError(f"the rule {shown(text)} cannot be read; {WHAT_IS_UNDERSTOOD}") from error
-    if sum(1 for _ in ast.walk(tree)) > MOST_PARTS:
-        raise UsageError(f"the rule {shown(text)} is too complicated; it may have {MOST_PARTS} parts")
+        raise UsageError(f"invalid rule {shown(text)}: syntax error; {EXPECTED}") from error
+    if sum(1 for _ in ast.walk(tree)) > MAX_NODES:
+        raise UsageError(f"invalid rule {shown(text)}: too complex; expected at most {MAX_NODES} syntax nodes")
     return tree
 
 
@@ -85,17 +85,17 @@ def shown(text: str) -> str:
 def refusal(node: ast.expr, text: str, why: str = "") -> UsageError:
     """Return the error for an unsupported part of a rule."""
     part = ast.get_source_segment(text, node) if text.isascii() else None
-    where = f"{shown(part)} in the rule {shown(text)}" if part and part != text else f"the rule {shown(text)}"
-    return UsageError(f"{where} is not understood: {why or WHAT_IS_UNDERSTOOD}")
+    where = f"{shown(part)} in the rule {shown(text)}" if part and part != text else f"rule {shown(text)}"
+    return UsageError(f"invalid {where}: {why or EXPECTED}")
 
 
 def number(node: ast.expr, text: str) -> Compute:
     """Return the computation of a number. Raises UsageError if the expression is not supported."""
     match node:
         case ast.Constant(value=int(value)) if not isinstance(value, bool):
-            if value > GREATEST_NUMBER:
-                raise refusal(node, text, f"numbers go up to {GREATEST_NUMBER:,}")
-            return lambda n: whole(value) if isinstance(n, Whole) else value
+            if value > MAX_NUMBER:
+                raise refusal(node, text, f"expected a number up to {MAX_NUMBER:,}")
+            return lambda n: symbolic_int(value) if isinstance(n, SymbolicInt) else value
         case ast.Name(id="n"):
             return lambda n: n
         case ast.UnaryOp(op=op, operand=operand) if type(op) in SIGNS:
@@ -103,14 +103,11 @@ def number(node: ast.expr, text: str) -> Compute:
             return lambda n: sign(unsigned(n))
         case ast.BinOp(left=left, op=op, right=right):
             if type(op) not in ARITHMETIC:
-                raise refusal(node, text, INSTEAD.get(type(op), ""))
+                raise refusal(node, text, ADVICE.get(type(op), ""))
             operation, a, b = ARITHMETIC[type(op)], number(left, text), number(right, text)
             return lambda n: operation(a(n), b(n))
         case ast.Call(func=ast.Name(id=name), args=[_, _, *_] as arguments, keywords=[]) if name in CHOICES:
-            is_better, parts = CHOICES[name], [number(argument, text) for argument in arguments]
-            return lambda n: reduce(
-                lambda a, b: choose(is_better(a, b), lambda _: a, lambda _: b, n), [part(n) for part in parts]
-            )
+            return best_of(CHOICES[name], [number(argument, text) for argument in arguments])
         case ast.IfExp(test=test, body=body, orelse=orelse):
             return if_else(condition(test, text), number(body, text), number(orelse, text))
         case _:
@@ -118,7 +115,7 @@ def number(node: ast.expr, text: str) -> Compute:
 
 
 def condition(node: ast.expr, text: str) -> Compute:
-    """Return the computation of a condition: a bool or a Truth. Raises UsageError if it is not supported."""
+    """Return the computation of a condition: a bool or a SymbolicBool. Raises UsageError if it is not supported."""
     match node:
         case ast.Compare(left=left, ops=ops, comparators=others) if all(type(op) in COMPARISONS for op in ops):
             numbers = pairwise([number(part, text) for part in (left, *others)])
@@ -130,7 +127,19 @@ def condition(node: ast.expr, text: str) -> Compute:
         case ast.UnaryOp(op=ast.Not(), operand=operand):
             return if_else(condition(operand, text), lambda _: False, lambda _: True)
         case _:
-            raise refusal(node, text, "a condition compares numbers, with < <= > >= == !=, and, or, not")
+            raise refusal(node, text, "expected a comparison of numbers, with < <= > >= == !=, and, or, not")
+
+
+def best_of(is_better: Callable[[Any, Any], Any], operands: list[Compute]) -> Compute:
+    """Return the computation of a minimum or a maximum. Python's own `min` and `max` would branch on n."""
+
+    def better(a: Any, b: Any) -> Any:
+        decided = is_better(a, b)
+        if isinstance(decided, SymbolicBool):
+            return chosen(decided, a, b)
+        return a if decided else b
+
+    return lambda n: reduce(better, [operand(n) for operand in operands])
 
 
 def comparison(compare: Callable[[Any, Any], Any], a: Compute, b: Compute) -> Compute:
@@ -152,6 +161,6 @@ def if_else(condition: Compute, then: Compute, otherwise: Compute) -> Compute:
 
 def choose(decided: Any, then: Compute, otherwise: Compute, n: Any) -> Any:
     """Compute one of two values, or both if the condition is symbolic."""
-    if isinstance(decided, Truth):
+    if isinstance(decided, SymbolicBool):
         return chosen(decided, then(n), otherwise(n))
     return (then if decided else otherwise)(n)

@@ -8,7 +8,7 @@ import msgspec
 import z3
 
 from raftproof.prove.queries import Query, ask
-from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, Sizes, least_size, n
+from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, QuorumSizes, least_size, n
 from raftproof.prove.quorum.symbolic_int import formula
 from raftspec.quorum import fault_tolerance
 
@@ -16,11 +16,11 @@ ROWS = 9
 """Cluster sizes shown in the table of fault tolerance."""
 
 FITTED_UP_TO = 60
-GREATEST_DIVISOR = 6
+MAX_DIVISOR = 6
 
 
 @dataclass(frozen=True)
-class Progress:
+class Availability:
     """The cluster sizes in which all servers together form a quorum.
 
     `sizes` is "all" (proved), "none" (proved), "some", or "inconclusive" (Z3 gave up; all or none of the tested sizes
@@ -87,30 +87,30 @@ def greater(a: Any, b: Any) -> Any:
     return z3.If(a >= b, a, b)
 
 
-def progress_of(election: Sizes, commit: Sizes) -> Progress:
+def progress_of(election: QuorumSizes, commit: QuorumSizes) -> Availability:
     exists = greater(election.formula, commit.formula) <= n
     without = tuple(size for size in range(1, CHECKED_UP_TO + 1) if max(election.at(size), commit.at(size)) > size)
     if not without:
         answer = ask(Query("there is a quorum", exists, (n >= 1,), (("n", n),)))
         if answer.verdict == "refuted":
-            return Progress("some", (least_size(z3.Not(exists), answer.values["n"]),))
-        return Progress("all" if answer.verdict == "proved" else "inconclusive")
+            return Availability("some", (least_size(z3.Not(exists), answer.values["n"]),))
+        return Availability("all" if answer.verdict == "proved" else "inconclusive")
     if len(without) == CHECKED_UP_TO:
         answer = ask(Query("there is no quorum", z3.Not(exists), (n >= 1,), (("n", n),)))
         if answer.verdict == "proved":
-            return Progress("none", without)
-        return Progress("some" if answer.verdict == "refuted" else "inconclusive", without)
+            return Availability("none", without)
+        return Availability("some" if answer.verdict == "refuted" else "inconclusive", without)
     from_on = without[-1] + 1
     answer = ask(Query("there is a quorum from then on", exists, (n >= from_on,)))
-    return Progress("some", without, from_on if answer.verdict == "proved" else None)
+    return Availability("some", without, from_on if answer.verdict == "proved" else None)
 
 
-def tolerance_of(election: Sizes, commit: Sizes, progress: Progress) -> Tolerance:
+def tolerance_of(election: QuorumSizes, commit: QuorumSizes, progress: Availability) -> Tolerance:
     """Find how many failures leave an election quorum and a commit quorum."""
     survived = n - greater(greater(election.formula, commit.formula), z3.IntVal(0))
     majority_survives = formula(fault_tolerance, n)
     rows = tuple(row_of(election, commit, servers) for servers in range(1, CHECKED_UP_TO + 1))
-    fewer = [row.servers for row in rows if (-1 if row.survives is None else row.survives) < row.majority_survives]
+    fewer = [row.servers for row in rows if row.survives is None or row.survives < row.majority_survives]
     compared: Literal["the same", "never more"] | None = None
     if not fewer and is_proved(survived == majority_survives):
         compared = "the same"
@@ -120,7 +120,7 @@ def tolerance_of(election: Sizes, commit: Sizes, progress: Progress) -> Toleranc
     return Tolerance(simple, compared, fewer[0] if fewer else None, rows[:ROWS])
 
 
-def row_of(election: Sizes, commit: Sizes, servers: int) -> ToleranceRow:
+def row_of(election: QuorumSizes, commit: QuorumSizes, servers: int) -> ToleranceRow:
     elections, commits = election.at(servers), commit.at(servers)
     return ToleranceRow(
         servers,
@@ -138,13 +138,13 @@ def left_over(servers: int, needed: int) -> int | None:
     return servers - max(needed, 0) if needed <= servers else None
 
 
-def is_proved(claim: Any) -> bool:
-    return ask(Query("compared with a majority", claim, (n >= 1,))).verdict == "proved"
+def is_proved(formula: Any) -> bool:
+    return ask(Query("compared with a majority", formula, (n >= 1,))).verdict == "proved"
 
 
 def simple_formula(rows: tuple[ToleranceRow, ...], survived: Any) -> str | None:
     """Guess the tolerance as (a n - r) // d from small clusters, simplest first; then prove it for every n."""
-    for d in range(1, GREATEST_DIVISOR + 1):
+    for d in range(1, MAX_DIVISOR + 1):
         for a, r in product(range(d + 1), range(2 * d + 1)):
             if all(row.survives == (a * row.servers - r) // d for row in rows[:FITTED_UP_TO]):
                 return written(a, r, d) if is_proved(survived == (a * n - r) / d) else None

@@ -26,8 +26,17 @@ import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask, follow
-from raftproof.prove.quorum.rule_sizes import CHECKED_UP_TO, QuorumRule, Sizes, least_size, n, require_defined, sizes_of
-from raftproof.prove.quorum.rule_tolerance import Progress, Tolerance, greater, progress_of, tolerance_of
+from raftproof.prove.quorum.rule_sizes import (
+    CHECKED_UP_TO,
+    QuorumRule,
+    QuorumSizes,
+    least_size,
+    n,
+    require_defined,
+    require_unambiguous,
+    sizes_of,
+)
+from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER, sizes_overlap
 from raftproof.prove.results import Outcome, in_words, verdict_of
 from raftproof.verdict import Verdict
@@ -68,7 +77,7 @@ class RuleResult:
     outcomes: tuple[Outcome, ...]
     counterexample: DisjointQuorums | None
     without_empty: DisjointQuorums | None
-    progress: Progress
+    progress: Availability
     tolerance: Tolerance | None
     same_rule: bool
     fixed_members: bool
@@ -82,8 +91,8 @@ class Requirement:
     name: str
     meaning: str
     source: str
-    first: Sizes
-    second: Sizes
+    first: QuorumSizes
+    second: QuorumSizes
     added: int = 0
 
     def disjoint_quorums(self, servers: int, least: int = 0) -> DisjointQuorums | None:
@@ -111,14 +120,29 @@ def check_quorum_rule(
 ) -> RuleResult:
     """Prove that quorums intersect as Raft requires, or find the smallest counterexample.
 
-    A rule is a text such as "n // 2 + 1" or a Python function; it returns the quorum size for n servers. Give either
-    `rule` for elections and commits, or one or both of the others; a missing one is a majority. Raises UsageError for
-    an invalid rule, or if it divides by zero for some n >= 1.
+    A rule returns the quorum size for n servers. It is a text such as "n // 2 + 1", or a Python function that uses only
+    + - * // and %. A missing rule is a majority.
 
-    Unless the cluster has `fixed_members`, quorums must also intersect while one server is added or removed.
+    Args:
+        rule: The rule for both elections and commits.
+        election_rule: The rule for elections, instead of `rule`.
+        commit_rule: The rule for commits, instead of `rule`.
+        fixed_members: Do not require that quorums also intersect while one server is added or removed.
+
+    Returns:
+        The verdict for every n >= 1, with the smallest counterexample or the fault tolerance.
+
+    Raises:
+        UsageError: A rule is invalid or divides by zero for some n >= 1, or `rule` is combined with another one.
+
+    Example:
+        >>> check_quorum_rule("n // 2 + 1").verdict
+        'proved'
+        >>> half = check_quorum_rule("(n + 1) // 2")
+        >>> half.verdict, half.counterexample.in_words()
+        ('refuted', '{s0} and {s1}')
     """
-    if rule is not None and (election_rule is not None or commit_rule is not None):
-        raise UsageError("give one rule for both, or an election rule and a commit rule")
+    require_unambiguous(rule, election_rule, commit_rule)
     election = sizes_of(election_rule if rule is None else rule)
     commit = election if rule is not None else sizes_of(commit_rule)
     wanted = requirements(election, commit)
@@ -146,11 +170,11 @@ def check_quorum_rule(
     )
 
 
-def is_same(election: Sizes, commit: Sizes) -> bool:
+def is_same(election: QuorumSizes, commit: QuorumSizes) -> bool:
     return bool(election.formula.eq(commit.formula))
 
 
-def requirements(election: Sizes, commit: Sizes) -> tuple[Requirement, ...]:
+def requirements(election: QuorumSizes, commit: QuorumSizes) -> tuple[Requirement, ...]:
     if is_same(election, commit):
         meaning = f"For every n >= 1, any two sets of at least {election.text} of n servers share a server."
         return (Requirement(TWO_QUORUMS_SHARE_A_SERVER, meaning, "Raft paper, section 5.4.3", election, commit),)
@@ -174,7 +198,7 @@ def requirements(election: Sizes, commit: Sizes) -> tuple[Requirement, ...]:
     )
 
 
-def requirements_of_changes(election: Sizes, commit: Sizes) -> tuple[Requirement, ...]:
+def requirements_of_changes(election: QuorumSizes, commit: QuorumSizes) -> tuple[Requirement, ...]:
     rules = {"quorum": election, "election quorum": election, "commit quorum": commit}
     pairs = [
         ("election quorum", "election quorum"),
@@ -225,7 +249,8 @@ def smallest_executed(wanted: Requirement, least: int) -> DisjointQuorums | None
     Each has at least `least` servers. With 0, a quorum may be empty if the rule allows it.
     """
     for servers in range(1, CHECKED_UP_TO + 1):
-        if pair := wanted.disjoint_quorums(servers, least):
+        pair = wanted.disjoint_quorums(servers, least)
+        if pair:
             return pair
     return None
 
@@ -236,8 +261,8 @@ def smallest_by_solver(wanted: Requirement, known: int) -> DisjointQuorums:
     pair = wanted.disjoint_quorums(servers)
     if pair is None:
         raise UsageError(
-            f"with n = {servers} the formulas of the rules make disjoint quorums, but executed they do not; "
-            "a rule must compute the same for every kind of number"
+            f"invalid rule: its formula gives disjoint quorums for n = {servers}, but calling it does not; "
+            "expected the same result for an integer and a symbolic n"
         )
     return pair
 

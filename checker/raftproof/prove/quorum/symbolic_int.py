@@ -29,7 +29,7 @@ def floor_quotient(a: Any, b: Any) -> Any:
     return z3.If(b > 0, a / b, (-a) / (-b))
 
 
-class Symbolic:
+class SymbolicValue:
     """A Z3 term, and the condition that no division by zero occurred in its computation."""
 
     __hash__ = None  # type: ignore[assignment]
@@ -39,19 +39,19 @@ class Symbolic:
         self.defined = z3.BoolVal(True) if defined is None else defined
 
     def __bool__(self) -> NoReturn:
-        raise UsageError(f"the rule branches on n, so its formula cannot be read from it; {HOW_TO_WRITE}")
+        raise UsageError(f"invalid rule: it branches on n, so it has no formula; {HOW_TO_WRITE}")
 
 
-class Truth(Symbolic):
+class SymbolicBool(SymbolicValue):
     """A symbolic truth value: the result of comparing symbolic integers."""
 
 
 def compared(operation: Operation) -> Any:
     """Return the method of a comparison."""
 
-    def method(self: "Whole", other: object) -> Truth:
-        right = whole(other)
-        return Truth(operation(self.term, right.term), z3.And(self.defined, right.defined))
+    def method(self: "SymbolicInt", other: object) -> SymbolicBool:
+        right = symbolic_int(other)
+        return SymbolicBool(operation(self.term, right.term), z3.And(self.defined, right.defined))
 
     return method
 
@@ -59,15 +59,15 @@ def compared(operation: Operation) -> Any:
 def computed(operation: Operation, divides: bool = False) -> tuple[Any, Any]:
     """Return the two methods of an arithmetic operator, with the symbolic integer on the left and on the right."""
 
-    def result(a: object, b: object) -> "Whole":
-        left, right = whole(a), whole(b)
+    def result(a: object, b: object) -> "SymbolicInt":
+        left, right = symbolic_int(a), symbolic_int(b)
         defined = z3.And(left.defined, right.defined, *([right.term != 0] if divides else []))
-        return Whole(operation(left.term, right.term), defined)
+        return SymbolicInt(operation(left.term, right.term), defined)
 
     return lambda self, other: result(self, other), lambda self, other: result(other, self)
 
 
-class Whole(Symbolic):
+class SymbolicInt(SymbolicValue):
     """A symbolic integer. Operations that need the concrete value (truth, rounding, `/`) raise UsageError."""
 
     __add__, __radd__ = computed(operator.add)
@@ -75,56 +75,69 @@ class Whole(Symbolic):
     __mul__, __rmul__ = computed(operator.mul)
     __floordiv__, __rfloordiv__ = computed(floor_quotient, divides=True)
     __mod__, __rmod__ = computed(lambda a, b: a - b * floor_quotient(a, b), divides=True)
-    __lt__, __le__, __gt__, __ge__, __eq__, __ne__ = map(
-        compared, (operator.lt, operator.le, operator.gt, operator.ge, operator.eq, operator.ne)
-    )
+    __lt__ = compared(operator.lt)
+    __le__ = compared(operator.le)
+    __gt__ = compared(operator.gt)
+    __ge__ = compared(operator.ge)
+    __eq__ = compared(operator.eq)
+    __ne__ = compared(operator.ne)
     __hash__ = None
 
-    def __neg__(self) -> "Whole":
-        return Whole(-self.term, self.defined)
+    def __neg__(self) -> "SymbolicInt":
+        return SymbolicInt(-self.term, self.defined)
 
-    def __pos__(self) -> "Whole":
+    def __pos__(self) -> "SymbolicInt":
         return self
 
     def __index__(self) -> NoReturn:
-        raise UsageError(f"the rule needs n as a number and not as a formula; {HOW_TO_WRITE}")
+        raise UsageError(f"invalid rule: it needs n as a number, but n is symbolic; {HOW_TO_WRITE}")
 
-    __int__ = __float__ = __round__ = __floor__ = __ceil__ = __trunc__ = __index__
+    __int__ = __index__
+    __float__ = __index__
+    __round__ = __index__
+    __floor__ = __index__
+    __ceil__ = __index__
+    __trunc__ = __index__
 
     def __truediv__(self, other: object) -> NoReturn:
-        raise UsageError("the rule divides with /, which gives a fraction; write //, which rounds down")
+        raise UsageError("invalid rule: / gives a fraction: write //, which rounds down")
 
     __rtruediv__ = __truediv__
 
     def __pow__(self, other: object) -> NoReturn:
-        raise UsageError("the rule uses **; write a product instead")
+        raise UsageError("invalid rule: ** is not supported: write a product")
 
     __rpow__ = __pow__
 
 
-def whole(value: object) -> Whole:
+def symbolic_int(value: object) -> SymbolicInt:
     """Convert an integer to a symbolic one. Raises UsageError for other values."""
-    if isinstance(value, Whole):
+    if isinstance(value, SymbolicInt):
         return value
     if isinstance(value, int) and not isinstance(value, bool):
-        return Whole(z3.IntVal(value))
-    raise UsageError(f"invalid value {value!r} in the rule: expected a whole number")
+        return SymbolicInt(z3.IntVal(value))
+    raise UsageError(f"invalid value {value!r} in the rule: expected an integer")
+
+
+def symbolic_value(value: object) -> SymbolicValue:
+    """Convert an integer or a truth value to a symbolic one. Raises UsageError for other values."""
+    if isinstance(value, bool):
+        return SymbolicBool(z3.BoolVal(value))
+    return value if isinstance(value, SymbolicBool) else symbolic_int(value)
 
 
 def formula(function: Callable[[Any], Any], servers: Any) -> Any:
     """Return a function's Z3 term. Raises UsageError if it does more than arithmetic."""
-    return whole(function(Whole(servers))).term
+    return symbolic_int(function(SymbolicInt(servers))).term
 
 
-def chosen(condition: Truth, then: object, otherwise: object) -> Any:
+def chosen(condition: SymbolicBool, then: object, otherwise: object) -> Any:
     """Return `then if condition else otherwise`, two numbers or two truth values.
 
     Only the chosen value must be defined. So `a and b` is `chosen(a, b, False)`, and `a or b` is `chosen(a, True, b)`.
     """
-    yes, no = (
-        Truth(z3.BoolVal(value)) if isinstance(value, bool) else value if isinstance(value, Truth) else whole(value)
-        for value in (then, otherwise)
-    )
+    yes = symbolic_value(then)
+    no = symbolic_value(otherwise)
     return type(yes)(
         z3.If(condition.term, yes.term, no.term),
         z3.And(condition.defined, z3.If(condition.term, yes.defined, no.defined)),

@@ -27,6 +27,7 @@ class Regions:
     """Sets of servers, of any size, given by the number of servers in each region of their Venn diagram.
 
     A condition says for each set whether a server belongs to it. The size of a set is the sum of its regions.
+    So a theorem about sets of any size becomes one about a few integers, which needs no quantifiers.
     """
 
     def __init__(self, sets: int, exist: Callable[..., bool] = lambda *_: True) -> None:
@@ -46,7 +47,16 @@ THEOREMS: list[Theorem] = []
 
 
 def prove_quorums() -> tuple[Outcome, ...]:
-    """Prove all theorems about the functions of `raftspec.quorum`."""
+    """Prove the theorems about the functions of `raftspec.quorum`, such as: any two quorums share a server.
+
+    Returns:
+        One outcome for each theorem. A theorem that Z3 refutes or cannot decide raises nothing: see its `verdict`.
+
+    Example:
+        >>> verdicts = {outcome.name: outcome.verdict for outcome in prove_quorums()}
+        >>> verdicts["Any two quorums share a server"]
+        'proved'
+    """
     return tuple(theorem.prove() for theorem in THEOREMS)
 
 
@@ -101,8 +111,11 @@ def sizes_overlap(first: Callable[[Any], Any], second: Callable[[Any], Any]) -> 
         "two quorums of n servers are not disjoint",
         servers.size(lambda in_a, in_b: in_a and in_b) >= 1,
         (
-            *(servers.valid, n >= 1, n == servers.size(lambda in_a, in_b: True)),
-            *(servers.size(lambda in_a, in_b: in_a) >= a, servers.size(lambda in_a, in_b: in_b) >= b),
+            servers.valid,
+            n >= 1,
+            n == servers.size(lambda in_a, in_b: True),
+            servers.size(lambda in_a, in_b: in_a) >= a,
+            servers.size(lambda in_a, in_b: in_b) >= b,
         ),
         (("n", n), ("one quorum", a), ("the other", b)),
     )
@@ -134,17 +147,19 @@ def survivors_are_a_quorum() -> Iterator[Query]:
 
 
 @theorem(
-    "2k+1 servers survive k failures", "For every k >= 0, 2k+1 servers survive k failures and no more.",
+    "2k+1 servers survive k failures",
+    "For every k >= 0, 2k+1 servers survive k failures and no more.",
     "Raft paper, section 5.1",
-)  # fmt: skip
+)
 def odd_clusters() -> Iterator[Query]:
     return exactly("2k + 1", 2 * k + 1, "k", k, k >= 0)
 
 
 @theorem(
-    "2k servers survive k-1 failures", "For every k >= 1, 2k servers survive k-1 failures and no more.",
+    "2k servers survive k-1 failures",
+    "For every k >= 1, 2k servers survive k-1 failures and no more.",
     "Raft paper, section 5.1",
-)  # fmt: skip
+)
 def even_clusters() -> Iterator[Query]:
     return exactly("2k", 2 * k, "k - 1", k - 1, k >= 1)
 
@@ -189,9 +204,13 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
         title,
         both.size(lambda in_a, in_b, is_new: in_a and in_b) >= 1,
         (
-            *(both.valid, n >= 1, old == n, new == servers, *cases),
-            *(both.size(lambda in_a, in_b, is_new: in_a) >= majority(n),),
-            *(both.size(lambda in_a, in_b, is_new: in_b) >= majority(n + servers),),
+            both.valid,
+            n >= 1,
+            old == n,
+            new == servers,
+            *cases,
+            both.size(lambda in_a, in_b, is_new: in_a) >= majority(n),
+            both.size(lambda in_a, in_b, is_new: in_b) >= majority(n + servers),
         ),
         (("n", n),),
     )
@@ -219,8 +238,9 @@ def two_servers_change_safely_if_even() -> Iterator[Query]:
 
 def smallest_two_server_change() -> str:
     """Describe the smallest cluster for which adding two servers is unsafe."""
-    sizes = ((size, quorum.majority(size), quorum.majority(size + 2)) for size in numbers_from(1))
-    size, before, after = next(found for found in sizes if found[1] + found[2] <= found[0] + 2)
+    size = next(size for size in numbers_from(1) if quorum.majority(size) + quorum.majority(size + 2) <= size + 2)
+    before = quorum.majority(size)
+    after = quorum.majority(size + 2)
     return (
         f"the smallest: from {in_words(range(size))} to {in_words(range(size + 2))}, "
         f"with {in_words(range(before))} and {in_words(range(before, before + after))}"
@@ -263,17 +283,17 @@ MAX_EXECUTED_SERVERS = 5
 
 
 @total_ordering
-class Index:
+class OpaqueIndex:
     """A log index that only supports comparison, so that a function cannot depend on its value."""
 
     def __init__(self, rank: int) -> None:
         self.rank = rank
 
-    def __lt__(self, other: "Index") -> bool:
+    def __lt__(self, other: "OpaqueIndex") -> bool:
         return self.rank < other.rank
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Index) and self.rank == other.rank
+        return isinstance(other, OpaqueIndex) and self.rank == other.rank
 
     __hash__ = None  # type: ignore[assignment]
 
@@ -288,7 +308,7 @@ def greatest_index() -> Finding:
     for size in range(1, MAX_EXECUTED_SERVERS + 1):
         for ranks in product(range(size), repeat=size):
             for needed in range(1, size + 1):
-                found: Any = quorum.greatest_index_held_by(needed, [Index(rank) for rank in ranks])  # type: ignore[misc]
+                found: Any = quorum.greatest_index_held_by(needed, [OpaqueIndex(rank) for rank in ranks])  # type: ignore[misc]
                 held = [sum(rank >= index for rank in ranks) >= needed for index in (found.rank, found.rank + 1)]
                 if held != [True, False]:
                     return Finding("refuted", f"indexes {list(ranks)}, quorum {needed}: {found.rank}")

@@ -14,15 +14,15 @@ from typing import Any
 import numpy as np
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.rule_sizes import QuorumRule, executed, function_of
+from raftproof.prove.quorum.rule_sizes import QuorumRule, executed, function_of, require_unambiguous
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER
 from raftproof.prove.results import Outcome, in_words, verdict_of
 from raftproof.verdict import Verdict
 from raftspec.quorum import fault_tolerance
 
-MOST_SERVERS = 20
-GREATEST_WEIGHT = 10**6
-MOST_LISTED = 20
+MAX_SERVERS = 20
+MAX_WEIGHT = 10**6
+MAX_LISTED = 20
 
 Sums = np.ndarray[tuple[int], np.dtype[np.int64]]
 """A number for each set of servers. Set number s contains server p if bit p of s is 1."""
@@ -32,7 +32,7 @@ Pair = tuple[tuple[int, ...], tuple[int, ...]]
 
 
 @dataclass(frozen=True)
-class HeavyQuorums:
+class WeightedQuorums:
     """The quorums under a rule: all sets with at least `threshold` weight.
 
     `count` is the number of minimal quorums. `minimal` lists at most MOST_LISTED of them, smallest first.
@@ -55,8 +55,8 @@ class WeightsResult:
 
     verdict: Verdict
     weights: tuple[int, ...]
-    election: HeavyQuorums
-    commit: HeavyQuorums
+    election: WeightedQuorums
+    commit: WeightedQuorums
     outcomes: tuple[Outcome, ...]
     counterexample: Pair | None
     survives: int | None
@@ -76,18 +76,35 @@ def check_weights(
 ) -> WeightsResult:
     """Check by trying all sets of servers that quorums intersect as Raft requires.
 
-    Server p has the integer weight `weights[p]`; 0 is a server without a vote. A quorum needs at least the weight that
-    the rule returns for n, the total weight; the default is more than half. Rules are as in `check_quorum_rule`, but
-    are only executed. Raises UsageError for invalid weights or rules.
+    A quorum needs at least the weight that the rule returns for n, the total weight; the default is more than half.
+    Rules are as in `check_quorum_rule`, but they are only called, so any function will do.
+
+    Args:
+        weights: The weight of each server, for at most 20 servers. A server with weight 0 has no vote.
+        rule: The rule for both elections and commits.
+        election_rule: The rule for elections, instead of `rule`.
+        commit_rule: The rule for commits, instead of `rule`.
+
+    Returns:
+        The verdict, the minimal quorums, and the number of failures that the cluster survives.
+
+    Raises:
+        UsageError: A weight or a rule is invalid, or `rule` is combined with another one.
+
+    Example:
+        >>> result = check_weights([2, 1, 1, 1])
+        >>> result.verdict, result.survives
+        ('proved', 1)
+        >>> check_weights([3, 1, 1, 1], "n // 2").counterexample
+        ((0,), (1, 2, 3))
     """
-    if rule is not None and (election_rule is not None or commit_rule is not None):
-        raise UsageError("give one rule for both, or an election rule and a commit rule")
+    require_unambiguous(rule, election_rule, commit_rule)
     require_weights(weights)
     sums = weights_of_sets(weights)
     election = quorums_of(weights, sums, election_rule if rule is None else rule)
     commit = quorums_of(weights, sums, commit_rule if rule is None else rule)
-    judged = judge(sums, len(weights), election, commit)
-    outcomes = tuple(outcome for outcome, _ in judged)
+    checked = check_intersections(sums, len(weights), election, commit)
+    outcomes = tuple(outcome for outcome, _ in checked)
     verdict = verdict_of(outcomes)
     if verdict == "proved" and not (election.count and commit.count):
         verdict = "vacuous"
@@ -97,7 +114,7 @@ def check_weights(
         election,
         commit,
         outcomes,
-        counterexample=next((pair for _, pair in judged if pair), None),
+        counterexample=next((pair for _, pair in checked if pair), None),
         survives=survived(weights, max(election.threshold, commit.threshold)),
         equal_weights_survive=fault_tolerance(len(weights)),
     )
@@ -105,16 +122,19 @@ def check_weights(
 
 def require_weights(weights: Sequence[int]) -> None:
     """Raise UsageError for invalid weights, or too many."""
-    if not 1 <= len(weights) <= MOST_SERVERS:
-        raise UsageError(f"there are {len(weights)} weights; give one for each of 1 to {MOST_SERVERS} servers")
+    if not 1 <= len(weights) <= MAX_SERVERS:
+        raise UsageError(
+            f"invalid weights: expected one for each of 1 to {MAX_SERVERS} servers, got {len(weights)} weights"
+        )
     for weight in weights:
-        if not isinstance(weight, int) or isinstance(weight, bool) or not 0 <= weight <= GREATEST_WEIGHT:
-            raise UsageError(f"a weight is a whole number from 0 to {GREATEST_WEIGHT:,}, not {weight!r}")
+        if not isinstance(weight, int) or isinstance(weight, bool) or not 0 <= weight <= MAX_WEIGHT:
+            raise UsageError(f"invalid weight {weight!r}: expected an integer from 0 to {MAX_WEIGHT:,}")
     if not any(weights):
-        raise UsageError("all weights are 0, so nobody has a vote; give some server a greater one")
+        raise UsageError("invalid weights: all are 0, so nobody has a vote; expected at least one positive weight")
 
 
 def weights_of_sets(weights: Sequence[int]) -> Sums:
+    """Return the weight of every set. Each server doubles the table: the sets without it, then those with it."""
     sums = np.zeros(1, np.int64)
     for weight in weights:
         sums = np.concatenate([sums, sums + weight])
@@ -123,20 +143,20 @@ def weights_of_sets(weights: Sequence[int]) -> Sums:
 
 def lightest_of_sets(weights: Sequence[int]) -> Sums:
     """Return the least weight of a server in every set; for the empty set, a huge number."""
-    lightest = np.full(1, GREATEST_WEIGHT * MOST_SERVERS * 2, np.int64)
+    lightest = np.full(1, MAX_WEIGHT * MAX_SERVERS * 2, np.int64)
     for weight in weights:
         lightest = np.concatenate([lightest, np.minimum(lightest, weight)])
     return lightest
 
 
-def quorums_of(weights: Sequence[int], sums: Sums, rule: QuorumRule | None) -> HeavyQuorums:
+def quorums_of(weights: Sequence[int], sums: Sums, rule: QuorumRule | None) -> WeightedQuorums:
     """Return the quorums under a rule. A quorum is minimal if it needs its lightest server."""
     compute, text = function_of(rule)
     threshold = executed(compute, text, sum(weights))
     bounded = within(sums, threshold)
     minimal = (sums >= bounded) & (sums - lightest_of_sets(weights) < bounded)
     numbers = by_size(np.flatnonzero(minimal), len(weights))
-    return HeavyQuorums(text, threshold, len(numbers), tuple(members(number) for number in numbers[:MOST_LISTED]))
+    return WeightedQuorums(text, threshold, len(numbers), tuple(members(number) for number in numbers[:MAX_LISTED]))
 
 
 def within(sums: Sums, threshold: int) -> int:
@@ -151,10 +171,12 @@ def by_size(numbers: Any, servers: int) -> Any:
 
 
 def members(number: Any) -> tuple[int, ...]:
-    return tuple(server for server in range(MOST_SERVERS) if int(number) >> server & 1)
+    return tuple(server for server in range(MAX_SERVERS) if (int(number) >> server) & 1)
 
 
-def judge(sums: Sums, servers: int, election: HeavyQuorums, commit: HeavyQuorums) -> list[tuple[Outcome, Pair | None]]:
+def check_intersections(
+    sums: Sums, servers: int, election: WeightedQuorums, commit: WeightedQuorums
+) -> list[tuple[Outcome, Pair | None]]:
     """Check all required intersections; `raftproof.prove.quorum.rules` explains them."""
     heavy = f"sets of weight {election.threshold:,} or more"
     if election.threshold == commit.threshold:
@@ -169,7 +191,7 @@ def judge(sums: Sums, servers: int, election: HeavyQuorums, commit: HeavyQuorums
                 commit,
             ),
         ]
-    judged = []
+    checked = []
     for name, meaning, second in wanted:
         started = time.perf_counter()
         pair = disjoint(sums, servers, election.threshold, second.threshold)
@@ -178,8 +200,8 @@ def judge(sums: Sums, servers: int, election: HeavyQuorums, commit: HeavyQuorums
         )
         verdict: Verdict = "refuted" if pair else "proved"
         source = "Gifford, Weighted Voting for Replicated Data, 1979"
-        judged.append((Outcome(name, meaning, source, verdict, time.perf_counter() - started, detail), pair))
-    return judged
+        checked.append((Outcome(name, meaning, source, verdict, time.perf_counter() - started, detail), pair))
+    return checked
 
 
 def disjoint(sums: Sums, servers: int, first: int, second: int) -> Pair | None:

@@ -30,12 +30,14 @@ class GuardError(Exception):
         self.step, self.guard, self.position = step, guard, position
 
 
-class Run:
+class Execution:
     """An execution: its steps, the current state, and the state before the last step."""
 
     def __init__(self, evaluator: Evaluator, initial: State, steps: Iterable[ActionStep] = ()) -> None:
         self.evaluator = evaluator
-        self.initial = self.before = self.state = initial
+        self.initial = initial
+        self.before = initial
+        self.state = initial
         self.steps: list[ActionStep] = []
         for step in steps:
             self.take(step)
@@ -53,7 +55,9 @@ class Run:
         guard = self.evaluator.refusal(action, self.state, step.arguments)
         if guard is not None:
             raise GuardError(step, guard, len(self.steps))
-        self.before, self.state = self.state, self.evaluator.after(action, self.state, step.arguments)
+        after = self.evaluator.after(action, self.state, step.arguments)
+        self.before = self.state
+        self.state = after
         self.steps.append(step)
 
 
@@ -104,14 +108,14 @@ USUAL_OPERATION = (
 """An execution that contains every action of the specification: three servers, of which one is removed."""
 
 
-def usual_operation(specification: Specification, when_appended: bool = False) -> Iterator[Run]:
+def usual_operation(specification: Specification, when_appended: bool = False) -> Iterator[Execution]:
     """Yield the execution USUAL_OPERATION after each of its steps.
 
     Raises GuardError if the specification disables a step.
     """
     universe = cluster(3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended)
     evaluator = Evaluator(specification, universe)
-    run = Run(evaluator, evaluator.initial())
+    run = Execution(evaluator, evaluator.initial())
     for step in USUAL_OPERATION:
         run.take(step)
         yield run

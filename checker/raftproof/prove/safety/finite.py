@@ -13,7 +13,7 @@ from typing import Any
 import z3
 
 from raftproof.prove.queries import answer_of
-from raftproof.prove.safety.obligations import Encoding, Obligation, Posed
+from raftproof.prove.safety.obligations import EncodedObligation, Encoding, Obligation
 from raftproof.prove.safety.symbolic import (
     Scope,
     Symbolic,
@@ -26,13 +26,24 @@ from raftproof.prove.safety.symbolic import (
 )
 from raftproof.prove.safety.symbolic import State as SymbolicState
 from raftspec import raft
-from raftspec.logic import BOOLEAN, Action, Claim, Expression, ForAll, Function, Kind, Sort, Specification, Variable
+from raftspec.logic import (
+    BOOLEAN,
+    Action,
+    Expression,
+    ForAll,
+    Function,
+    Kind,
+    Proposition,
+    Sort,
+    Specification,
+    Variable,
+)
 from raftspec.logic.evaluator import Evaluator, State, Universe, Value, Values, premises_of, staged
 from raftspec.universe import Entry, VoterSets, cluster
 
 
 @dataclass(frozen=True)
-class Size:
+class UniverseSize:
     """The size of a finite universe. Terms and indexes are 0 to `numbers`.
 
     The cluster begins with the first of the `configurations`. By default: all servers, then one fewer each, down to 1.
@@ -53,8 +64,8 @@ class Size:
         return Universe({**plain.domains, raft.ENTRY: tuple(entries)} if entries else plain.domains, plain.constants)
 
 
-SMALL = (Size(1, 2), Size(2, 2), Size(2, 3), Size(3, 3))
-LARGE = (Size(4, 3), Size(3, 4), Size(5, 3))
+SMALL = (UniverseSize(1, 2), UniverseSize(2, 2), UniverseSize(2, 3), UniverseSize(3, 3))
+LARGE = (UniverseSize(4, 3), UniverseSize(3, 4), UniverseSize(5, 3))
 """Universes in search order, so that counterexamples are small."""
 
 RLIMIT = 20_000_000
@@ -63,7 +74,7 @@ RLIMIT = 20_000_000
 
 @dataclass(frozen=True)
 class InductionCounterexample:
-    """A state that satisfies all invariants, and the claims broken there or by an action.
+    """A state that satisfies all invariants, and the propositions broken there or by an action.
 
     The state need not be reachable: it shows that the proof fails, not that the system is unsafe. If `is_initial` is
     true, it is the initial state, which breaks an invariant.
@@ -80,10 +91,10 @@ class InductionCounterexample:
 
 
 def find_counterexample(
-    specification: Specification, claims: Sequence[Obligation], sizes: Iterable[Size]
+    specification: Specification, obligations: Sequence[Obligation], sizes: Iterable[UniverseSize]
 ) -> InductionCounterexample | None:
-    """Search for a counterexample to any of the claims on one action, in ever larger universes."""
-    searches = (FiniteSearch(specification, size).counterexample(claims) for size in sizes)
+    """Search for a counterexample to any of the obligations of one action, in ever larger universes."""
+    searches = (FiniteSearch(specification, size).counterexample(obligations) for size in sizes)
     return next((found for found in searches if found), None)
 
 
@@ -104,7 +115,7 @@ class Finite(Symbolic):
     are simplified; unknown ones are bit vectors.
     """
 
-    def __init__(self, size: Size) -> None:
+    def __init__(self, size: UniverseSize) -> None:
         super().__init__(with_patterns=False)
         self.universe = size.universe()
         self.quorums: Sequence[frozenset[int]] = self.universe.domains[raft.QUORUM]  # type: ignore[assignment]
@@ -134,6 +145,7 @@ class Finite(Symbolic):
 
         @cache
         def value(*given: Any, known: tuple[int, ...] = ()) -> Any:
+            """Look up the arguments after the `known` ones. An unknown argument gives one case for each element."""
             if len(known) == len(given):
                 return values[known]
             argument = given[len(known)]
@@ -162,25 +174,25 @@ class Finite(Symbolic):
         )
 
     def _common(self, one: Any, other: Any) -> Any:
-        raise NotImplementedError("whether quorums intersect is settled by the universe, and not asked")
+        raise NotImplementedError("`common` is not needed: the universe determines which quorums intersect")
 
-    def for_all(self, claim: ForAll, scope: Scope) -> Any:
-        premises, conclusion = premises_of(claim.body)
-        stages = staged(premises, [variable.name for variable in claim.variables])
-        return self._all(claim.variables, stages, conclusion, scope)
+    def for_all(self, formula: ForAll, scope: Scope) -> Any:
+        premises, conclusion = premises_of(formula.body)
+        stages = staged(premises, [variable.name for variable in formula.variables])
+        return self._all(formula.variables, stages, conclusion, scope)
 
     def _all(
-        self, variables: Sequence[Variable], stages: Sequence[Sequence[Expression]], claim: Expression, scope: Scope
+        self, variables: Sequence[Variable], stages: Sequence[Sequence[Expression]], body: Expression, scope: Scope
     ) -> Any:
         """Expand one variable after the other; skip branches with a false premise."""
         premise = conjunction(self.value(formula, scope) for formula in stages[0])
         if is_plainly(False, premise):
             return True
         if not variables:
-            return implication(premise, self.value(claim, scope))
+            return implication(premise, self.value(body, scope))
         elements = range(self.count(variables[0].sort))
         chosen = (scope.with_bindings(variables[:1], [element]) for element in elements)
-        return implication(premise, conjunction(self._all(variables[1:], stages[1:], claim, one) for one in chosen))
+        return implication(premise, conjunction(self._all(variables[1:], stages[1:], body, one) for one in chosen))
 
     def arguments(self, function: Function) -> Iterable[tuple[int, ...]]:
         return product(*(range(self.count(sort)) for sort in function.arguments))
@@ -193,9 +205,9 @@ class Finite(Symbolic):
 class FiniteSearch:
     """Searches for counterexamples in one universe."""
 
-    def __init__(self, specification: Specification, size: Size) -> None:
+    def __init__(self, specification: Specification, size: UniverseSize) -> None:
         self._specification, self._size, self._finite = specification, size, Finite(size)
-        bare = replace(specification, axioms=(), lemmas={}, invariants=state_claims(specification))
+        bare = replace(specification, axioms=(), lemmas={}, invariants=state_propositions(specification))
         self._encoding = Encoding(bare, self._finite)
         self._asked = [f for f in specification.functions if f.kind is not Kind.CONSTANT or f in OF_ENTRIES]
 
@@ -210,7 +222,8 @@ class FiniteSearch:
         constants = {constant: variable.sort for one in posed for variable, constant in one.constants}
         solver = z3.SolverFor("QF_BV")
         solver.set("random_seed", 0)
-        solver.add(*self._limits(), *(self._finite.within(s, c) for c, s in constants.items() if s != BOOLEAN))
+        solver.add(*self._limits())
+        solver.add(*(self._finite.within(sort, constant) for constant, sort in constants.items() if sort != BOOLEAN))
         solver.add(*posed[0].hypotheses.values(), z3.Or(*(z3.Not(one.goal) for one in posed)))
         if answer_of(solver, RLIMIT) != z3.sat:
             return None
@@ -221,7 +234,7 @@ class FiniteSearch:
         evaluator = Evaluator(self._specification, self._size.universe())
         state = evaluator.initial()
         broken = evaluator.broken(self._specification.invariants, state)
-        if {obligation.claim.name for obligation in obligations}.isdisjoint(broken):
+        if {obligation.proposition.name for obligation in obligations}.isdisjoint(broken):
             return None
         return InductionCounterexample(
             self._specification, evaluator.universe, None, {}, state, state, tuple(broken), is_initial=True
@@ -239,14 +252,18 @@ class FiniteSearch:
                     term = self._encoding.state[function.name](*arguments)
                     yield self._finite.within(function.result, term, room=1)
 
-    def _confirmed(self, obligations: Sequence[Obligation], model: Any, posed: Posed) -> InductionCounterexample | None:
+    def _confirmed(
+        self, obligations: Sequence[Obligation], model: Any, posed: EncodedObligation
+    ) -> InductionCounterexample | None:
         """Convert a Z3 model to a minimal counterexample, if evaluation confirms it."""
         elements = self._elements(model)
         when_appended_ = element_of(model, self._encoding.state[raft.when_appended.name]())
         evaluator = Evaluator(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
-        action, wanted = obligations[0].action, {obligation.claim.name for obligation in obligations}
-        chosen = {v: element_of(model, c) for v, c in posed.constants[: len(action.parameters) if action else 0]}
-        arguments = {v.name: elements[v.sort][number] if v.sort in elements else number for v, number in chosen.items()}
+        action, wanted = obligations[0].action, {obligation.proposition.name for obligation in obligations}
+        arguments: dict[str, Value] = {}
+        for parameter, constant in posed.constants[: len(action.parameters) if action else 0]:
+            number = element_of(model, constant)
+            arguments[parameter.name] = elements[parameter.sort][number] if parameter.sort in elements else number
         before = self._state(model, elements, evaluator)
         wanted.intersection_update(broken_by(evaluator, action, arguments, before))
         if not wanted:
@@ -280,18 +297,18 @@ class FiniteSearch:
         return state
 
 
-def state_claims(specification: Specification) -> tuple[Claim, ...]:
-    """Return the invariants and the claims that are derived from them."""
-    return (*specification.invariants, *(derivation.claim for derivation in specification.derived))
+def state_propositions(specification: Specification) -> tuple[Proposition, ...]:
+    """Return the invariants and the propositions that are derived from them."""
+    return (*specification.invariants, *(derivation.proposition for derivation in specification.derived))
 
 
 def broken_by(evaluator: Evaluator, action: Action | None, arguments: Mapping[str, Value], before: State) -> list[str]:
-    """Return the claims broken by an action, or by the state if there is no action.
+    """Return the propositions broken by an action, or by the state if there is no action.
 
     Return nothing if the state breaks an invariant or the action is disabled.
     """
     specification = evaluator.specification
-    if evaluator.broken(state_claims(specification), before):
+    if evaluator.broken(state_propositions(specification), before):
         return []
     if action is None:
         return evaluator.broken(specification.safety, before)

@@ -12,21 +12,29 @@ from itertools import chain
 from raftproof.errors import ModelError
 from raftproof.prove.results import Outcome
 from raftproof.prove.safety.executions import GuardError, usual_operation
-from raftproof.prove.safety.finite import LARGE, SMALL, find_counterexample, state_claims
+from raftproof.prove.safety.finite import LARGE, SMALL, find_counterexample, state_propositions
 from raftproof.prove.safety.induction_text import counterexample_text, summary
 from raftproof.prove.safety.obligations import Obligation, obligations
-from raftproof.prove.safety.portfolio import LONG_RLIMIT, MEDIUM_RLIMIT, SHORT_RLIMIT, Certificate, Found, Portfolio
+from raftproof.prove.safety.portfolio import (
+    LONG_RLIMIT,
+    MEDIUM_RLIMIT,
+    SHORT_RLIMIT,
+    Certificate,
+    Portfolio,
+    Proof,
+    load_certificate,
+)
 from raftproof.tasks import Tasks
 from raftspec.logic import Specification, SpecificationError
 from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 
-Progress = Callable[[int, int, str], None]
+ProgressCallback = Callable[[int, int, str], None]
 """Called with the number of finished obligations, their total, and the next one's key."""
 
 
 @dataclass(frozen=True)
-class Theorem:
+class SafetyTheorem:
     """A line of the result table, with its obligations.
 
     If `is_induction` is true, the theorem is part of the proof that the invariant is true of all reachable states. The
@@ -40,22 +48,26 @@ class Theorem:
     is_induction: bool = False
 
 
-def theorems(specification: Specification) -> tuple[Theorem, ...]:
+def theorems(specification: Specification) -> tuple[SafetyTheorem, ...]:
     """Return the theorems of a specification, in the order of the argument."""
     every = tuple(obligations(specification))
 
-    def inductive(name: str, meaning: str, source: str, part: str = "") -> Theorem:
-        steps = tuple(o for o in every if o.part_of == part and o.rule not in ("follows", "step"))
-        return Theorem(name, meaning, source, steps, is_induction=True)
+    def inductive(name: str, meaning: str, source: str, part: str = "") -> SafetyTheorem:
+        steps = tuple(each for each in every if each.part_of == part and each.rule not in ("follows", "step"))
+        return SafetyTheorem(name, meaning, source, steps, is_induction=True)
 
     at_first = "Every conjunct of the invariant is true of servers that start for the first time."
-    claims = (*specification.safety, *specification.steps)
-    return (
-        inductive("The invariant is true at first", at_first, "section 5"),
-        *(inductive(d.name, d.claim.meaning, d.claim.source, d.name) for d in specification.derived),
-        *(inductive(f"{a.name} preserves the invariant", a.meaning, a.source, a.name) for a in specification.actions),
-        *(Theorem(c.name, c.meaning, c.source, tuple(o for o in every if o.claim is c)) for c in claims),
-    )
+    found = [inductive("The invariant is true at first", at_first, "section 5")]
+    for derivation in specification.derived:
+        derived = derivation.proposition
+        found.append(inductive(derived.name, derived.meaning, derived.source, part=derived.name))
+    for action in specification.actions:
+        name = f"{action.name} preserves the invariant"
+        found.append(inductive(name, action.meaning, action.source, part=action.name))
+    for proposition in (*specification.safety, *specification.steps):
+        own = tuple(each for each in every if each.proposition is proposition)
+        found.append(SafetyTheorem(proposition.name, proposition.meaning, proposition.source, own))
+    return tuple(found)
 
 
 @dataclass(frozen=True)
@@ -74,20 +86,38 @@ class SafetyProof:
 
 
 def prove_raft(
-    certificate: Certificate,
+    certificate: Certificate | None = None,
     specification: Specification = RAFT,
-    progress: Progress | None = None,
+    progress: ProgressCallback | None = None,
     tasks: Tasks | None = None,
 ) -> SafetyProof:
     """Prove a specification safe, for every number of servers, terms and entries.
 
-    Assumes the axiom about quorums, which `raftproof.prove.prove_quorums` proves. Obligations in the certificate are
-    replayed, all others are searched for. With `tasks`, workers do that, for the built-in specification only.
-    Raises ModelError for an ill-formed specification.
+    The proof assumes that two quorums share a server, which `prove_quorums` proves.
+
+    Args:
+        certificate: Known proofs, by default those in the package. They only save the search: Z3 proves every
+            obligation again. With `{}`, all proofs are searched for.
+        specification: The specification to prove, by default that of Raft.
+        progress: Is called with the number of finished obligations, their total, and the name of the next one.
+        tasks: Workers that prove the theorems in parallel. They are only used for the built-in specification.
+
+    Returns:
+        One outcome for each theorem, and the proofs for a new certificate.
+
+    Raises:
+        ModelError: The specification is not well formed.
+
+    Example:
+        >>> proof = prove_raft()  # doctest: +SKIP
+        >>> {outcome.verdict for outcome in proof.outcomes}  # doctest: +SKIP
+        {'proved'}
     """
+    if certificate is None:
+        certificate = load_certificate()
     wrong = faults(specification)
     if wrong:
-        raise ModelError(f"the specification is not well formed: {wrong[0]}")
+        raise ModelError(f"invalid specification: {wrong[0]}")
     prover = Prover(specification, certificate, progress)
     if tasks and specification is RAFT:
         prover.collect(tasks.map(partial(prove_theorem, certificate), range(len(theorems(RAFT)))))
@@ -110,7 +140,7 @@ def every_action_happens(specification: Specification) -> Outcome:
     started = time.perf_counter()
     meaning = "The theorems are not empty: no guard excludes everything, and the hypotheses can all be true."
     outcome = Outcome("Every action happens", meaning, "", "proved", 0.0)
-    hypotheses = (*specification.axioms, *state_claims(specification))
+    hypotheses = (*specification.axioms, *state_propositions(specification))
     happened, broken = set(), set()
     try:
         for run in chain(usual_operation(specification), usual_operation(specification, when_appended=True)):
@@ -121,7 +151,7 @@ def every_action_happens(specification: Specification) -> Outcome:
         return replace(outcome, verdict="inconclusive", detail=f"the example execution is not possible: {error}")
     missing = [action.name for action in specification.actions if action.name not in happened]
     if missing:
-        return replace(outcome, verdict="inconclusive", detail=f"no execution is known in which these do: {missing}")
+        return replace(outcome, verdict="inconclusive", detail=f"no known execution contains these actions: {missing}")
     if broken:
         return replace(
             outcome, verdict="refuted", detail=f"false in a state that is reached: {', '.join(sorted(broken))}"
@@ -131,24 +161,28 @@ def every_action_happens(specification: Specification) -> Outcome:
 
 
 def stated(specification: Specification, name: str) -> tuple[Specification, list[Obligation]]:
-    """Return a specification in which a derived claim is one to prove of every state, and that obligation."""
+    """Return a specification in which a derived proposition is one to prove of every state, and that obligation."""
     derived = specification.derived
     position = next(at for at, derivation in enumerate(derived) if derivation.name == name)
-    claim = derived[position].claim
-    return replace(specification, derived=derived[:position], safety=(claim,)), [Obligation("follows", claim)]
+    proposition = derived[position].proposition
+    return replace(specification, derived=derived[:position], safety=(proposition,)), [
+        Obligation("follows", proposition)
+    ]
 
 
 class Prover:
     """Proves theorems in order, and records whether the invariant is proved so far."""
 
-    def __init__(self, specification: Specification, certificate: Certificate, progress: Progress | None) -> None:
-        self.found: dict[str, Found] = {}
+    def __init__(
+        self, specification: Specification, certificate: Certificate, progress: ProgressCallback | None
+    ) -> None:
+        self.found: dict[str, Proof] = {}
         self._specification, self._known = specification, certificate
         self._portfolio = Portfolio(specification)
         self._progress = progress
         self._count = sum(1 for _ in obligations(specification))
         self._done = 0
-        self._proved_by_workers: dict[str, Found] = {}
+        self._proved_by_workers: dict[str, Proof] = {}
         self._seconds_of_workers: dict[str, float] = {}
         self._is_invariant = True
 
@@ -160,7 +194,7 @@ class Prover:
             if self._progress:
                 self._progress(len(self._proved_by_workers), self._count, outcome.name)
 
-    def outcome(self, theorem: Theorem) -> Outcome:
+    def outcome(self, theorem: SafetyTheorem) -> Outcome:
         started = time.perf_counter() - self._seconds_of_workers.get(theorem.name, 0)
         failed = next((obligation for obligation in theorem.obligations if not self._proves(obligation)), None)
         queries = len(theorem.obligations)
@@ -171,7 +205,8 @@ class Prover:
             outcome = replace(
                 outcome, verdict="inconclusive", detail="it follows from the invariant, which is not proved"
             )
-        self._is_invariant &= outcome.verdict == "proved" or not theorem.is_induction
+        if theorem.is_induction and outcome.verdict != "proved":
+            self._is_invariant = False
         return replace(outcome, seconds=time.perf_counter() - started)
 
     def _proves(self, obligation: Obligation) -> bool:
@@ -185,29 +220,29 @@ class Prover:
         found = self._portfolio.replay(obligation, known) if known else None
         return self._note(obligation, found or self._portfolio.search(obligation, SHORT_RLIMIT))
 
-    def _note(self, obligation: Obligation, found: Found | None) -> bool:
+    def _note(self, obligation: Obligation, found: Proof | None) -> bool:
         if found:
             self.found[obligation.key] = found
         return found is not None
 
-    def _failed(self, outcome: Outcome, failed: Obligation, theorem: Theorem) -> Outcome:
+    def _failed(self, outcome: Outcome, failed: Obligation, theorem: SafetyTheorem) -> Outcome:
         """Search for a small counterexample, then longer for a proof, then for a large counterexample.
 
-        A lemma, or a step of a derivation, only helps to prove a claim. If it fails, the claim may still be true, so
-        the search is for a counterexample to the claim.
+        A lemma, or a step of a derivation, only helps to prove a proposition. If it fails, the proposition may still be
+        true, so the search is for a counterexample to the proposition.
         """
-        specification, claims = self._specification, [failed]
+        specification, goals = self._specification, [failed]
         if failed.rule == "lemma":
-            claims = [obligation for obligation in theorem.obligations if obligation.rule != "lemma"]
+            goals = [obligation for obligation in theorem.obligations if obligation.rule != "lemma"]
         if failed.rule == "derived":
-            specification, claims = stated(specification, theorem.name)
-        found = find_counterexample(specification, claims, SMALL)
+            specification, goals = stated(specification, theorem.name)
+        found = find_counterexample(specification, goals, SMALL)
         if not found and self._note(failed, self._portfolio.search(failed, MEDIUM_RLIMIT, LONG_RLIMIT)):
             rest = theorem.obligations[theorem.obligations.index(failed) + 1 :]
             still = next((obligation for obligation in rest if not self._proves(obligation)), None)
             return outcome if still is None else self._failed(outcome, still, theorem)
-        found = found or find_counterexample(specification, claims, LARGE)
+        found = found or find_counterexample(specification, goals, LARGE)
         if found:
             return replace(outcome, verdict="refuted", detail=summary(found), counterexample=counterexample_text(found))
-        name = f'the lemma "{failed.claim.name}"' if failed.rule == "lemma" else failed.claim.name
+        name = f'the lemma "{failed.proposition.name}"' if failed.rule == "lemma" else failed.proposition.name
         return replace(outcome, verdict="inconclusive", detail=f"no proof and no counterexample found: {name}")

@@ -1,4 +1,4 @@
-"""Counterexamples to induction as text: state, action, changes and broken claims."""
+"""Counterexamples to induction as text: state, action, changes and broken propositions."""
 
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any
@@ -34,7 +34,7 @@ def value_text(sort: Sort, value: Value) -> str:
 
 
 def summary(found: InductionCounterexample) -> str:
-    """Return one line: the action and the claims that it breaks."""
+    """Return one line: the action and the propositions that it breaks."""
     broken = ", ".join(f'"{name}"' for name in found.broken)
     if found.action:
         return f"{found.action.name} breaks {broken}"
@@ -59,8 +59,12 @@ def counterexample_text(found: InductionCounterexample) -> str:
             default = found.universe.domain(f.result)[0]
             lines += [f"  {change}" for change in changes(f, before[f.name], after[f.name], default)]
     lines += ["That breaks" if action else "In it these are not true:"]
-    claims = (*specification.safety, *specification.steps, *specification.invariants)
-    lines += [f"  {claim.name}: {claim.meaning}" for claim in claims if claim.name in found.broken]
+    propositions = (*specification.safety, *specification.steps, *specification.invariants)
+    lines += [
+        f"  {proposition.name}: {proposition.meaning}"
+        for proposition in propositions
+        if proposition.name in found.broken
+    ]
     return "\n".join(lines)
 
 

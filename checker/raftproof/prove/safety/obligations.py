@@ -1,11 +1,11 @@
-"""Proof obligations of a specification: one for each action and claim.
+"""Proof obligations of a specification: one for each action and proposition.
 
-The initial state satisfies the invariants (*initial*), and every action preserves them (*preserved*). Other claims are
-*derived* from the invariants in every state. The safety properties follow from both (*follows*), and every step
-satisfies the claims on steps (*step*). A *lemma* is proved from the invariants, the guard and the lemmas before it, and
-is a hypothesis for those after it.
+The initial state satisfies the invariants (*initial*), and every action preserves them (*preserved*). Other
+propositions are *derived* from the invariants in every state. The safety properties follow from both (*follows*), and
+every step satisfies the propositions on steps (*step*). A *lemma* is proved from the invariants, the guard and the
+lemmas before it, and is a hypothesis for those after it.
 
-A derivation by induction is posed as an action that changes nothing. Its guard has the claim's premise and the
+A derivation by induction is posed as an action that changes nothing. Its guard has the proposition's premise and the
 induction hypothesis, which `Derivation.smaller_cases` states. The induction is sound because its measure consists of
 natural numbers, compared from left to right: that they are not negative is proved, too.
 """
@@ -16,7 +16,17 @@ from functools import cache
 from typing import Any, Literal, NamedTuple
 
 from raftproof.prove.safety.symbolic import Scope, State, Symbolic, conjunction, formula_of
-from raftspec.logic import Action, Claim, Derivation, Function, Specification, Variable, all_of, for_all, functions_in
+from raftspec.logic import (
+    Action,
+    Derivation,
+    Function,
+    Proposition,
+    Specification,
+    Variable,
+    all_of,
+    for_all,
+    functions_in,
+)
 
 Rule = Literal["initial", "derived", "follows", "preserved", "step", "lemma"]
 
@@ -24,56 +34,64 @@ GUARD = "guard"
 INITIAL_STATE = "initial state"
 
 
-NO_CHANGE = Action("NoChange", "Nothing that a claim mentions changes.", "", (), {}, ())
+NO_CHANGE = Action("NoChange", "Nothing that a proposition mentions changes.", "", (), {}, ())
 
 
 @dataclass(frozen=True)
 class Obligation:
-    """A claim to prove: of the initial state, of every state, or of an action.
+    """A proposition to prove: of the initial state, of every state, or of an action.
 
-    `known` are the claims about the same state that may be used besides the invariants. `part_of` is the name of the
-    derivation or action that the obligation belongs to, if there is one.
+    `known` are the propositions about the same state that may be used besides the invariants. `part_of` is the name of
+    the derivation or action that the obligation belongs to, if there is one.
     """
 
     rule: Rule
-    claim: Claim
+    proposition: Proposition
     action: Action | None = None
-    known: tuple[Claim, ...] = ()
+    known: tuple[Proposition, ...] = ()
     part_of: str = ""
 
     @property
     def key(self) -> str:
         """A unique name."""
-        return "/".join((self.rule, *((self.action.name,) if self.action else ()), self.claim.name))
+        return "/".join((self.rule, *((self.action.name,) if self.action else ()), self.proposition.name))
 
 
 def obligations(specification: Specification) -> Iterator[Obligation]:
     """Yield all obligations; each lemma comes before the obligations that use it.
 
-    An action preserves a claim that mentions nothing that it changes: this is no obligation. A claim on such steps is
-    proved once, of `NO_CHANGE`.
+    An action preserves a proposition that mentions nothing that it changes: this is no obligation. A proposition on
+    such steps is proved once, of `NO_CHANGE`.
     """
-    for claim in specification.invariants:
-        yield Obligation("initial", claim)
-    known: tuple[Claim, ...] = ()
+    for proposition in specification.invariants:
+        yield Obligation("initial", proposition)
+    known: tuple[Proposition, ...] = ()
     for derivation in specification.derived:
         yield from derived(derivation, "derived", known)
-        known = (*known, derivation.claim)
-    for claim in specification.safety:
-        yield Obligation("follows", claim, known=known)
-    yield from (Obligation("step", claim, NO_CHANGE, known) for claim in specification.steps)
-    mentioned = {c.name: functions_in(c.formula) for c in (*specification.invariants, *specification.steps)}
+        known = (*known, derivation.proposition)
+    for proposition in specification.safety:
+        yield Obligation("follows", proposition, known=known)
+    yield from (Obligation("step", proposition, NO_CHANGE, known) for proposition in specification.steps)
+    yield from obligations_of_actions(specification, known)
+
+
+def obligations_of_actions(specification: Specification, known: tuple[Proposition, ...]) -> Iterator[Obligation]:
+    """Yield for each action its lemmas, then the propositions that it must preserve. `known` are the derived ones."""
+    goals: dict[Rule, tuple[Proposition, ...]] = {"preserved": specification.invariants, "step": specification.steps}
+    mentioned = {each.name: functions_in(each.formula) for each in (*specification.invariants, *specification.steps)}
     for action in specification.actions:
         lemmas = known
         for lemma in specification.lemmas.get(action.name, ()):
             if isinstance(lemma, Derivation):
                 yield from derived(lemma, "lemma", lemmas, action)
+                lemmas = (*lemmas, lemma.proposition)
             else:
                 yield Obligation("lemma", lemma, action, lemmas, action.name)
-            lemmas = (*lemmas, lemma.claim if isinstance(lemma, Derivation) else lemma)
-        for rule, claims in (("preserved", specification.invariants), ("step", specification.steps)):
-            affected = (claim for claim in claims if is_affected(mentioned[claim.name], action))
-            yield from (Obligation(rule, claim, action, lemmas, action.name) for claim in affected)  # type: ignore[arg-type]
+                lemmas = (*lemmas, lemma)
+        for rule, propositions in goals.items():
+            for proposition in propositions:
+                if is_affected(mentioned[proposition.name], action):
+                    yield Obligation(rule, proposition, action, lemmas, action.name)
 
 
 def is_affected(mentioned: set[Function], action: Action) -> bool:
@@ -82,30 +100,32 @@ def is_affected(mentioned: set[Function], action: Action) -> bool:
 
 
 def derived(
-    derivation: Derivation, rule: Rule, known: tuple[Claim, ...], action: Action | None = None
+    derivation: Derivation, rule: Rule, known: tuple[Proposition, ...], action: Action | None = None
 ) -> Iterator[Obligation]:
     """Yield the obligations of a derivation: its steps, the conclusion, and that the measure is not negative."""
     formula, premise, conclusion = derivation.parts()
     case = Action(
         f"{action.name}: {derivation.name}" if action else derivation.name,
-        derivation.claim.meaning,
+        derivation.proposition.meaning,
         "",
         (*(action.parameters if action else ()), *formula.variables),
         {
             **(action.guard if action else {}),
             "the premise": premise,
-            "the claim is true of all smaller values": derivation.smaller_cases(),
+            "the proposition is true of all smaller values": derivation.smaller_cases(),
         },
         (),
     )
-    end = Claim("conclusion", conclusion, derivation.claim.meaning)
-    measure = [Claim("measure", all_of(*(number >= 0 for number in derivation.measure)), "The measure is natural.")]
+    end = Proposition("conclusion", conclusion, derivation.proposition.meaning)
+    measure = [
+        Proposition("measure", all_of(*(number >= 0 for number in derivation.measure)), "The measure is natural.")
+    ]
     for step in (*(measure if derivation.measure else ()), *derivation.steps, end):
         yield Obligation(rule, step, case, known, action.name if action else derivation.name)
         known = (*known, step)
 
 
-class Posed(NamedTuple):
+class EncodedObligation(NamedTuple):
     """An obligation as formulas: the axioms and the named hypotheses must imply the goal.
 
     `constants` stand for the action's parameters, followed by those for the goal's variables.
@@ -124,42 +144,50 @@ class Encoding:
         self.specification, self.symbolic = specification, symbolic
         self.state: State = symbolic.state(specification.functions)
         scope = Scope(self.state)
-        self.axioms = tuple(symbolic.value(claim.formula, scope) for claim in specification.axioms)
-        self.invariants = {claim.name: symbolic.value(claim.formula, scope) for claim in specification.invariants}
-        self._scope_and_guard = cache(self._acted)
+        self.axioms = tuple(symbolic.value(proposition.formula, scope) for proposition in specification.axioms)
+        self.invariants = {
+            proposition.name: symbolic.value(proposition.formula, scope) for proposition in specification.invariants
+        }
+        self._scope_and_guard = cache(self._encode_action)
         self._known = cache(self._value)
 
-    def posed(self, obligation: Obligation) -> Posed:
-        rule, claim, action = obligation.rule, obligation.claim, obligation.action
+    def posed(self, obligation: Obligation) -> EncodedObligation:
+        rule, proposition, action = obligation.rule, obligation.proposition, obligation.action
         if rule == "initial":
-            return self._pose({INITIAL_STATE: self.initial_state()}, claim, Scope(self.state))
+            return self._pose({INITIAL_STATE: self.initial_state()}, proposition, Scope(self.state))
         scope, guard = self._scope_and_guard(action) if action else (Scope(self.state), True)
         hypotheses = {**self.invariants, GUARD: guard}
         for known in obligation.known:
             hypotheses[f"known: {known.name}"] = self._known(action, known)
         parameters = tuple((p, scope.bindings[p.name]) for p in action.parameters) if action else ()
-        return self._pose(hypotheses, claim, Scope(scope.after) if rule == "preserved" else scope, parameters)
+        return self._pose(hypotheses, proposition, Scope(scope.after) if rule == "preserved" else scope, parameters)
 
     def initial_state(self) -> Any:
-        claims = []
+        formulas = []
         for function in self.specification.state:
             if function.initially is not None:
                 variables = tuple(Variable(f"x{i}", sort) for i, sort in enumerate(function.arguments))
-                claims.append(for_all(variables, function[variables] == function.initially))
-        return conjunction([self.symbolic.value(claim, Scope(self.state)) for claim in claims])
+                formulas.append(for_all(variables, function[variables] == function.initially))
+        return conjunction([self.symbolic.value(formula, Scope(self.state)) for formula in formulas])
 
-    def _value(self, action: Action | None, claim: Claim) -> Any:
-        scope = self._scope_and_guard(action)[0] if action else Scope(self.state)
-        return self.symbolic.value(claim.formula, scope)
+    def _value(self, action: Action | None, proposition: Proposition) -> Any:
+        scope = Scope(self.state)
+        if action:
+            scope, _ = self._scope_and_guard(action)
+        return self.symbolic.value(proposition.formula, scope)
 
-    def _acted(self, action: Action) -> tuple[Scope, Any]:
+    def _encode_action(self, action: Action) -> tuple[Scope, Any]:
         """Return the states before and after an action, with its parameters, and its guard."""
         before = Scope(self.state, bindings={p.name: self.symbolic.constant(p) for p in action.parameters})
         return before._replace(after=self.symbolic.after(action, before)), self.symbolic.guard(action, before)
 
     def _pose(
-        self, hypotheses: Mapping[str, Any], claim: Claim, scope: Scope, parameters: Sequence[tuple[Variable, Any]] = ()
-    ) -> Posed:
-        goal, variables = self.symbolic.goal(claim.formula, scope)
+        self,
+        hypotheses: Mapping[str, Any],
+        proposition: Proposition,
+        scope: Scope,
+        parameters: Sequence[tuple[Variable, Any]] = (),
+    ) -> EncodedObligation:
+        goal, variables = self.symbolic.goal(proposition.formula, scope)
         given = {name: formula_of(formula) for name, formula in hypotheses.items()}
-        return Posed(self.axioms, given, formula_of(goal), (*parameters, *variables))
+        return EncodedObligation(self.axioms, given, formula_of(goal), (*parameters, *variables))

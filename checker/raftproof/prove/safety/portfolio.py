@@ -1,8 +1,8 @@
 """A portfolio of Z3 strategies, tried in order. Only the answer "unsat" counts as a proof.
 
-Which strategy finds a proof depends on the query and the version of Z3; the proved claim does not. A certificate stores
-a strategy and hypotheses for each obligation, to prove it quickly. It is only a cache: every obligation is still proved
-by Z3 each time, and obligations without a stored proof are searched for.
+Which strategy finds a proof depends on the query and the version of Z3; the proved proposition does not. A certificate
+stores a strategy and hypotheses for each obligation, to prove it quickly. It is only a cache: every obligation is still
+proved by Z3 each time, and obligations without a stored proof are searched for.
 """
 
 from collections.abc import Iterable, Mapping
@@ -17,7 +17,7 @@ import z3
 from raftproof.errors import FormatError
 from raftproof.files import read_file
 from raftproof.prove.queries import answer_of
-from raftproof.prove.safety.obligations import Encoding, Obligation, Posed
+from raftproof.prove.safety.obligations import EncodedObligation, Encoding, Obligation
 from raftproof.prove.safety.symbolic import Symbolic
 from raftspec.logic import Specification
 
@@ -55,7 +55,9 @@ STRATEGIES = {
 }
 """Strategies in the order in which they are tried."""
 
-SHORT_RLIMIT, MEDIUM_RLIMIT, LONG_RLIMIT = 1_000_000, 4_000_000, 20_000_000
+SHORT_RLIMIT = 1_000_000
+MEDIUM_RLIMIT = 4_000_000
+LONG_RLIMIT = 20_000_000
 """Limits per strategy in Z3's resource units: first round, second round, last resort.
 
 Measured with Z3 5.5: a new proof takes at most 0.7 million, a stored one 0.1 million.
@@ -66,7 +68,7 @@ SETTLED_RLIMIT = 500_000
 """A proof is stored only if it succeeds within this limit for each seed."""
 
 
-class Found(NamedTuple):
+class Proof(NamedTuple):
     """A proof: the strategy and the sufficient hypotheses, without the axioms."""
 
     strategy: str
@@ -79,7 +81,7 @@ class Portfolio:
     def __init__(self, specification: Specification) -> None:
         self._encodings = {patterns: Encoding(specification, Symbolic(patterns)) for patterns in (True, False)}
 
-    def search(self, obligation: Obligation, *rlimits: int) -> Found | None:
+    def search(self, obligation: Obligation, *rlimits: int) -> Proof | None:
         """Search for a proof from all hypotheses; return None if there is none.
 
         Every strategy is tried with the first limit, then every one with the next.
@@ -87,10 +89,10 @@ class Portfolio:
         for rlimit, strategy in product(rlimits, STRATEGIES.values()):
             posed = self._posed(obligation, strategy)
             if is_proved(posed, posed.hypotheses, strategy, rlimit):
-                return Found(strategy.name, tuple(posed.hypotheses))
+                return Proof(strategy.name, tuple(posed.hypotheses))
         return None
 
-    def replay(self, obligation: Obligation, known: Found) -> Found | None:
+    def replay(self, obligation: Obligation, known: Proof) -> Proof | None:
         """Repeat a known proof; return None if it fails."""
         strategy = STRATEGIES.get(known.strategy)
         if strategy is None:
@@ -99,7 +101,7 @@ class Portfolio:
         is_posed_alike = set(known.support) <= set(posed.hypotheses)
         return known if is_posed_alike and is_proved(posed, known.support, strategy, MEDIUM_RLIMIT) else None
 
-    def settled(self, obligation: Obligation, found: Found) -> Found:
+    def settled(self, obligation: Obligation, found: Proof) -> Proof:
         """Return a proof from few hypotheses that does not depend on Z3's random seed.
 
         If no strategy finds one, return the given proof; replaying it may then take as long as a search.
@@ -108,14 +110,14 @@ class Portfolio:
             posed = self._posed(obligation, strategy)
             support = few_hypotheses(posed, strategy)
             if support is not None and all(is_proved(posed, support, strategy, SETTLED_RLIMIT, seed) for seed in SEEDS):
-                return Found(strategy.name, support)
+                return Proof(strategy.name, support)
         return found
 
-    def _posed(self, obligation: Obligation, strategy: Strategy) -> Posed:
+    def _posed(self, obligation: Obligation, strategy: Strategy) -> EncodedObligation:
         return self._encodings[strategy.patterns].posed(obligation)
 
 
-def few_hypotheses(posed: Posed, strategy: Strategy) -> tuple[str, ...] | None:
+def few_hypotheses(posed: EncodedObligation, strategy: Strategy) -> tuple[str, ...] | None:
     """Return the names of sufficient hypotheses (Z3's unsat core), or None without a proof."""
     solver = strategy.solver(SEEDS[0])
     labels = {f"hypothesis {number}": name for number, name in enumerate(posed.hypotheses)}
@@ -127,7 +129,7 @@ def few_hypotheses(posed: Posed, strategy: Strategy) -> tuple[str, ...] | None:
     return tuple(sorted(labels[str(label)] for label in solver.unsat_core()))
 
 
-def is_proved(posed: Posed, support: Iterable[str], strategy: Strategy, rlimit: int, seed: int = 0) -> bool:
+def is_proved(posed: EncodedObligation, support: Iterable[str], strategy: Strategy, rlimit: int, seed: int = 0) -> bool:
     """Return whether Z3 proves the goal from the axioms and the given hypotheses."""
     solver = strategy.solver(seed)
     solver.add(*posed.axioms, *(posed.hypotheses[name] for name in support), z3.Not(posed.goal))
@@ -141,7 +143,7 @@ CERTIFICATE_SCHEMA = "raftproof-certificate/1"
 BUILT_IN_CERTIFICATE = Path(__file__).with_name("certificate.json")
 """The certificate of the unchanged specification."""
 
-Certificate = Mapping[str, Found]
+Certificate = Mapping[str, Proof]
 """Known proofs by obligation key."""
 
 
@@ -150,17 +152,17 @@ class CertificateDocument(msgspec.Struct):
 
     schema: str
     solver: str
-    proofs: dict[str, Found]
+    proofs: dict[str, Proof]
 
 
 def load_certificate(path: Path = BUILT_IN_CERTIFICATE) -> Certificate:
-    """Read a certificate. Raises UsageError if the file is not a valid one."""
+    """Read a certificate. Raises UsageError if the file cannot be read, FormatError if it is invalid."""
     try:
         document = msgspec.json.decode(read_file(path), type=CertificateDocument)
     except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
-        raise FormatError(str(path), 0, f"not a certificate: {error}") from error
+        raise FormatError(str(path), 0, f"invalid certificate: {error}") from error
     if document.schema != CERTIFICATE_SCHEMA:
-        raise FormatError(str(path), 0, f"has schema {document.schema!r}, not {CERTIFICATE_SCHEMA!r}")
+        raise FormatError(str(path), 0, f"invalid schema {document.schema!r}: expected {CERTIFICATE_SCHEMA!r}")
     return document.proofs
 
 

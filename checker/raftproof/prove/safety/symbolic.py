@@ -42,7 +42,8 @@ class Scope(NamedTuple):
     bindings: Mapping[str, Any] = NOTHING
 
     def with_bindings(self, variables: Sequence[Variable], values: Sequence[Any]) -> "Scope":
-        return self._replace(bindings={**self.bindings, **{v.name: x for v, x in zip(variables, values, strict=True)}})
+        added = {variable.name: value for variable, value in zip(variables, values, strict=True)}
+        return self._replace(bindings={**self.bindings, **added})
 
 
 class Symbolic:
@@ -83,10 +84,13 @@ class Symbolic:
         old = scope.state[assignment.function.name]
 
         def new(*arguments: Any) -> Any:
-            pairs = list(zip(assignment.arguments, arguments, strict=True))
-            everywhere = [(place, given) for place, given in pairs if action.is_everywhere(place)]
-            within = scope.with_bindings(*map(list, zip(*everywhere, strict=True))) if everywhere else scope
-            here = [equal(self.value(a, scope), given) for a, given in pairs if not action.is_everywhere(a)]
+            within = scope
+            here = []
+            for place, given in zip(assignment.arguments, arguments, strict=True):
+                if action.is_everywhere(place):
+                    within = within.with_bindings([place], [given])
+                else:
+                    here.append(equal(self.value(place, scope), given))
             condition = conjunction([*here, self.value(assignment.where, within)])
             return if_then_else(condition, self.value(assignment.value, within), old(*arguments))
 
@@ -118,22 +122,20 @@ class Symbolic:
     def _values(self, expressions: Iterable[Expression], scope: Scope) -> list[Any]:
         return [self.value(expression, scope) for expression in expressions]
 
-    def for_all(self, claim: ForAll, scope: Scope) -> Any:
-        constants = [self.constant(variable) for variable in claim.variables]
-        within = scope.with_bindings(claim.variables, constants)
-        patterns = [
-            [self.value(term, within) for term in pattern] for pattern in (claim.patterns if self.with_patterns else ())
-        ]
+    def for_all(self, formula: ForAll, scope: Scope) -> Any:
+        constants = [self.constant(variable) for variable in formula.variables]
+        within = scope.with_bindings(formula.variables, constants)
+        patterns = [self._values(pattern, within) for pattern in formula.patterns] if self.with_patterns else []
         usable = [z3.MultiPattern(*terms) for terms in patterns if all(map(may_be_pattern, terms))]
-        return z3.ForAll(constants, formula_of(self.value(claim.body, within)), patterns=usable)
+        return z3.ForAll(constants, formula_of(self.value(formula.body, within)), patterns=usable)
 
-    def goal(self, claim: Expression, scope: Scope) -> tuple[Any, tuple[tuple[Variable, Any], ...]]:
-        """Return a claim to prove, with constants in place of its outermost quantified variables; and these."""
-        if not isinstance(claim, ForAll):
-            return self.value(claim, scope), ()
-        constants = tuple(self.constant(variable) for variable in claim.variables)
-        formula = self.value(claim.body, scope.with_bindings(claim.variables, constants))
-        return formula, tuple(zip(claim.variables, constants, strict=True))
+    def goal(self, formula: Expression, scope: Scope) -> tuple[Any, tuple[tuple[Variable, Any], ...]]:
+        """Return a formula to prove, with constants in place of its outermost quantified variables; and these."""
+        if not isinstance(formula, ForAll):
+            return self.value(formula, scope), ()
+        constants = tuple(self.constant(variable) for variable in formula.variables)
+        body = self.value(formula.body, scope.with_bindings(formula.variables, constants))
+        return body, tuple(zip(formula.variables, constants, strict=True))
 
 
 def may_be_pattern(term: Any) -> bool:
@@ -169,14 +171,18 @@ def conjunction(formulas: Iterable[Any]) -> Any:
     kept = [formula for formula in formulas if not is_plainly(True, formula)]
     if any(is_plainly(False, formula) for formula in kept):
         return False
-    return True if not kept else kept[0] if len(kept) == 1 else z3.And(*kept)
+    if not kept:
+        return True
+    return kept[0] if len(kept) == 1 else z3.And(*kept)
 
 
 def disjunction(formulas: Iterable[Any]) -> Any:
     kept = [formula for formula in formulas if not is_plainly(False, formula)]
     if any(is_plainly(True, formula) for formula in kept):
         return True
-    return False if not kept else kept[0] if len(kept) == 1 else z3.Or(*kept)
+    if not kept:
+        return False
+    return kept[0] if len(kept) == 1 else z3.Or(*kept)
 
 
 def negation(formula: Any) -> Any:

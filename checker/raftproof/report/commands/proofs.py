@@ -8,7 +8,7 @@ from rich.text import Text
 
 from raftproof.prove import DisjointQuorums, Outcome, RuleResult, WeightsResult, verdict_of
 from raftproof.prove.quorum.rule_tolerance import Tolerance
-from raftproof.prove.quorum.weights import HeavyQuorums
+from raftproof.prove.quorum.weights import WeightedQuorums
 from raftproof.prove.results import in_words
 from raftproof.raft.bounds import counted
 from raftproof.report.commands.tables import number_column, plain_table, table_text
@@ -199,7 +199,7 @@ def weights_report(result: WeightsResult) -> ProofReport:
     return ProofReport(result.verdict, document, "\n".join(weights_lines(result)))
 
 
-def quorums_by_kind(result: WeightsResult) -> dict[str, HeavyQuorums]:
+def quorums_by_kind(result: WeightsResult) -> dict[str, WeightedQuorums]:
     if result.election.threshold == result.commit.threshold:
         return {"quorum": result.election}
     return {"election quorum": result.election, "commit quorum": result.commit}
@@ -226,7 +226,7 @@ def weights_headline(result: WeightsResult) -> str:
     return f"PROVED: {cluster}, quorums overlap. This proves nothing about other clusters or changes of members."
 
 
-def minimal_quorums_line(kind: str, quorums: HeavyQuorums, total: int) -> str:
+def minimal_quorums_line(kind: str, quorums: WeightedQuorums, total: int) -> str:
     """Return the weight that a quorum needs, and the first minimal quorums."""
     article = "An" if kind.startswith("e") else "A"
     needed = f"{article} {kind} has at least weight {quorums.threshold:,} of {total:,}"

@@ -197,9 +197,9 @@ class Meant:
             else:
                 yield self.tree(operand)
 
-    def forall(self, claim: ForAll) -> Tree:
-        names = (f"{v.name} in {v.sort.name}" if self.tla else v.name for v in claim.variables)
-        return ("all", tuple(names), self.tree(claim.body))
+    def forall(self, quantified: ForAll) -> Tree:
+        names = (f"{v.name} in {v.sort.name}" if self.tla else v.name for v in quantified.variables)
+        return ("all", tuple(names), self.tree(quantified.body))
 
 
 CONSTANTS: dict[str, Any] = {

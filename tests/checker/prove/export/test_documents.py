@@ -17,9 +17,9 @@ from raftspec.logic import (
     Action,
     Apply,
     Assignment,
-    Claim,
     Function,
     Kind,
+    Proposition,
     Specification,
     all_of,
 )
@@ -34,8 +34,8 @@ DOCUMENTS: dict[Path, Callable[[Specification], str]] = {
     SNAPSHOTS / "Raft.tla": tla_module,
     SNAPSHOTS / "Raft.cfg": tla_config,
 }
-CLAIMS = [
-    *RAFT.axioms, *RAFT.safety, *RAFT.steps, *RAFT.invariants, *(derivation.claim for derivation in RAFT.derived),
+PROPOSITIONS = [
+    *RAFT.axioms, *RAFT.safety, *RAFT.steps, *RAFT.invariants, *(derivation.proposition for derivation in RAFT.derived),
 ]  # fmt: skip
 
 
@@ -62,10 +62,10 @@ def test_nothing_is_lost(write: Callable[[Specification], str]) -> None:
         assert action.source in words
         for guard in action.guard:
             assert guard in words, guard
-    for claim in CLAIMS:
-        assert claim.name in words or camel_case(claim) in words, claim.name
-        assert claim.meaning in words
-        assert claim.source in words
+    for proposition in PROPOSITIONS:
+        assert proposition.name in words or camel_case(proposition) in words, proposition.name
+        assert proposition.meaning in words
+        assert proposition.source in words
 
 
 WRITERS: list[Callable[[Action], Iterable[object]]] = [
@@ -129,18 +129,18 @@ def test_the_configuration_names_what_there_is() -> None:
     module, config = tla_module(RAFT), tla_config(RAFT)
     for name in re.findall(r"^    (\w+)", config, flags=re.MULTILINE):
         assert re.search(rf"^(    )?{name}( ==|,?$)", module, flags=re.MULTILINE), name
-    for claim in [*RAFT.safety, *RAFT.invariants, *RAFT.steps]:
-        assert f"    {camel_case(claim)}\n" in config
+    for proposition in [*RAFT.safety, *RAFT.invariants, *RAFT.steps]:
+        assert f"    {camel_case(proposition)}\n" in config
 
 
 def test_names_of_operators() -> None:
-    claim = Claim("Leaders' Log, Append-Only", all_of(), "")
-    assert camel_case(claim) == "LeadersLogAppendOnly"
+    proposition = Proposition("Leaders' Log, Append-Only", all_of(), "")
+    assert camel_case(proposition) == "LeadersLogAppendOnly"
 
 
 @pytest.mark.parametrize("name", ["", "two words", "a-b", "1st"])
 def test_a_module_needs_a_name_of_tla(name: str) -> None:
-    with pytest.raises(UsageError, match="not a valid name of a TLA"):
+    with pytest.raises(UsageError, match="invalid TLA. module name"):
         tla_module(RAFT, name)
 
 

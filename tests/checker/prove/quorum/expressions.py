@@ -5,7 +5,7 @@ from itertools import combinations
 
 from hypothesis import strategies as st
 
-from raftproof.prove.quorum.rule_text import LONGEST_TEXT, MOST_PARTS
+from raftproof.prove.quorum.rule_text import MAX_CHARACTERS, MAX_NODES
 
 COMPARISONS = ("<", "<=", ">", ">=", "==", "!=")
 
@@ -82,7 +82,7 @@ def rules(draw: st.DrawFn, depth: int = 3) -> str:
 
 def readable(text: str) -> bool:
     """Tell whether a rule is not too long to be one."""
-    return len(text) <= LONGEST_TEXT and sum(1 for _ in ast.walk(ast.parse(text, mode="eval").body)) <= MOST_PARTS
+    return len(text) <= MAX_CHARACTERS and sum(1 for _ in ast.walk(ast.parse(text, mode="eval").body)) <= MAX_NODES
 
 
 RULES = rules().filter(readable)

@@ -46,10 +46,10 @@ def test_three_servers(election: str, commit: str, violates: str | None) -> None
     proof = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
     sizes = RuleText(election)(3), RuleText(commit)(3)
     bounds = Bounds(servers=3, terms=2, entries=0, crashes=0, reads=1)
-    claims = tuple(claim for claim in raft_properties(bounds) if claim.name not in LEFT_OUT)
+    properties = tuple(each for each in raft_properties(bounds) if each.name not in LEFT_OUT)
     if violates:
-        claims = tuple(claim for claim in claims if claim.name == violates)
-    result = check(raft_system(bounds, with_quorums(*sizes)), claims)
+        properties = tuple(each for each in properties if each.name == violates)
+    result = check(raft_system(bounds, with_quorums(*sizes)), properties)
     found = result.counterexample
     assert (found and found.violated) == violates
     assert result.verdict == ("violated" if violates else "holds")

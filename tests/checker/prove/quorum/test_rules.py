@@ -179,12 +179,12 @@ def test_the_tolerance_of_flexible_quorums() -> None:
 @pytest.mark.parametrize(
     ("rule", "says"),
     [
-        ("10 // (n - 3)", "the rule 10 // (n - 3) divides by zero for n = 3"),
-        ("n // 0", "the rule n // 0 divides by zero for n = 1"),
-        ("n % (n - n)", "the rule n % (n - n) divides by zero for n = 1"),
-        ("n // (n - 2000)", "the rule n // (n - 2000) divides by zero for n = 2000"),
+        ("10 // (n - 3)", "invalid rule 10 // (n - 3): it divides by zero for n = 3"),
+        ("n // 0", "invalid rule n // 0: it divides by zero for n = 1"),
+        ("n % (n - n)", "invalid rule n % (n - n): it divides by zero for n = 1"),
+        ("n // (n - 2000)", "invalid rule n // (n - 2000): it divides by zero for n = 2000"),
         ("n if n // (n // 3000 - 1) < n else n", "divides by zero for n = 3000"),
-        (3, "a rule is a text or a function of n, not 3"),
+        (3, "invalid rule 3: expected a text or a function of n"),
     ],
 )
 def test_what_is_no_rule_is_refused(rule: Any, says: str) -> None:
@@ -212,19 +212,19 @@ def looks_at_its_type_far_away(n: Any) -> Any:
 @pytest.mark.parametrize(
     ("rule", "says"),
     [
-        (looks_at_its_type_far_away, "with n = 2000 the formulas of the rules make disjoint quorums, but executed"),
+        (looks_at_its_type_far_away, "its formula gives disjoint quorums for n = 2000, but calling it does not"),
         (lambda n: n // 2 + 1 if n > 3 else n, "branches on n"),
         (lambda n: max(n // 2 + 1, 3), "branches on n"),
-        (lambda n: int(n // 2) + 1, "as a number and not as a formula"),
-        (lambda n: [n][n - n], "as a number and not as a formula"),
-        (lambda n: {n: 1}[n], r"rule\(n\) cannot be read from it \(TypeError"),
-        (lambda n: n / 2, r"rule\(n\) gives 0.5 for n = 1; a quorum is a whole number"),
-        (lambda n: None, r"rule\(n\) gives None for n = 1"),
-        (lambda n: n > 0, r"rule\(n\) gives True for n = 1"),
-        (lambda: 3, r"rule\(n\) fails for n = 1: TypeError"),
-        (lambda n: n.bit_length(), r"rule\(n\) cannot be read from it \(AttributeError"),
+        (lambda n: int(n // 2) + 1, "as a number, but n is symbolic"),
+        (lambda n: [n][n - n], "as a number, but n is symbolic"),
+        (lambda n: {n: 1}[n], r"rule\(n\): it fails for a symbolic n \(TypeError"),
+        (lambda n: n / 2, r"rule\(n\): it returns 0.5 for n = 1; expected an integer"),
+        (lambda n: None, r"rule\(n\): it returns None for n = 1"),
+        (lambda n: n > 0, r"rule\(n\): it returns True for n = 1"),
+        (lambda: 3, r"rule\(n\): it fails for n = 1: TypeError"),
+        (lambda n: n.bit_length(), r"rule\(n\): it fails for a symbolic n \(AttributeError"),
         (lambda n: 10 // (n - 3), "divides by zero for n = 3"),
-        (looks_at_its_type, r"looks_at_its_type\(n\) gives 3 for n = 3, but its formula says 2"),
+        (looks_at_its_type, r"looks_at_its_type\(n\): it returns 3 for n = 3, but its formula gives 2"),
     ],
 )
 def test_a_function_that_cannot_be_followed_is_refused(rule: Any, says: str) -> None:

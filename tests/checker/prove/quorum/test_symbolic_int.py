@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.symbolic_int import Truth, Whole, chosen
+from raftproof.prove.quorum.symbolic_int import SymbolicBool, SymbolicInt, chosen
 
 ARITHMETIC = [operator.add, operator.sub, operator.mul, operator.floordiv, operator.mod]
 COMPARISONS = [operator.lt, operator.le, operator.gt, operator.ge, operator.eq, operator.ne]
@@ -35,10 +35,10 @@ def by_python(operation: Callable[[int, int], int], left: int, right: int) -> in
 def test_arithmetic_is_that_of_python(operation: Callable[[Any, Any], Any], left: int, right: int) -> None:
     expected = by_python(operation, left, right)
     for result in (
-        operation(Whole(a), Whole(b)),
-        operation(Whole(a), right),
-        operation(left, Whole(b)),
-        operation(Whole(z3.IntVal(left)), Whole(z3.IntVal(right))),
+        operation(SymbolicInt(a), SymbolicInt(b)),
+        operation(SymbolicInt(a), right),
+        operation(left, SymbolicInt(b)),
+        operation(SymbolicInt(z3.IntVal(left)), SymbolicInt(z3.IntVal(right))),
     ):
         assert value(result.defined, left, right) == (expected is not None)
         if expected is not None:
@@ -48,21 +48,25 @@ def test_arithmetic_is_that_of_python(operation: Callable[[Any, Any], Any], left
 @pytest.mark.parametrize("operation", COMPARISONS)
 @given(left=st.integers(-9, 9), right=st.integers(-9, 9))
 def test_comparisons_are_those_of_python(operation: Callable[[Any, Any], Any], left: int, right: int) -> None:
-    for result in (operation(Whole(a), Whole(b)), operation(Whole(a), right), operation(left, Whole(b))):
-        assert isinstance(result, Truth)
+    for result in (
+        operation(SymbolicInt(a), SymbolicInt(b)),
+        operation(SymbolicInt(a), right),
+        operation(left, SymbolicInt(b)),
+    ):
+        assert isinstance(result, SymbolicBool)
         assert value(result.term, left, right) == operation(left, right)
 
 
 @given(left=st.integers(-9, 9))
 def test_signs(left: int) -> None:
-    assert value((-Whole(a)).term, left, 0) == -left
-    assert value((+Whole(a)).term, left, 0) == left
+    assert value((-SymbolicInt(a)).term, left, 0) == -left
+    assert value((+SymbolicInt(a)).term, left, 0) == left
 
 
 def test_rounding_down_is_right_for_every_number() -> None:
     """Not only for those that were tried: the quotient is the one number with a remainder between 0 and the divisor."""
     for divisor in (-7, -1, 1, 2, 7):
-        quotient, remainder = (Whole(a) // divisor).term, (Whole(a) % divisor).term
+        quotient, remainder = (SymbolicInt(a) // divisor).term, (SymbolicInt(a) % divisor).term
         sign = 1 if divisor > 0 else -1
         between = z3.And(sign * remainder >= 0, sign * remainder < abs(divisor))
         solver = z3.Solver()
@@ -72,14 +76,14 @@ def test_rounding_down_is_right_for_every_number() -> None:
 
 @given(left=st.integers(-3, 3), right=st.integers(-3, 3))
 def test_what_is_not_reached_need_not_exist(left: int, right: int) -> None:
-    quotient = Whole(a) // Whole(b)
-    guarded = chosen(Whole(b) != 0, quotient, 5)
+    quotient = SymbolicInt(a) // SymbolicInt(b)
+    guarded = chosen(SymbolicInt(b) != 0, quotient, 5)
     assert value(guarded.defined, left, right)
     assert value(guarded.term, left, right) == (left // right if right != 0 else 5)
-    both = chosen(Whole(b) != 0, quotient > 0, False)
+    both = chosen(SymbolicInt(b) != 0, quotient > 0, False)
     assert value(both.defined, left, right)
     assert value(both.term, left, right) == (right != 0 and left // right > 0)
-    either = chosen(Whole(b) == 0, True, quotient > 0)
+    either = chosen(SymbolicInt(b) == 0, True, quotient > 0)
     assert value(either.defined, left, right)
     assert value(either.term, left, right) == (right == 0 or left // right > 0)
     assert value(chosen(quotient > 0, False, True).defined, left, right) == (right != 0)
@@ -107,4 +111,4 @@ def test_what_is_not_reached_need_not_exist(left: int, right: int) -> None:
 )
 def test_what_needs_to_know_the_number_is_refused(use: Callable[[Any], Any], says: str) -> None:
     with pytest.raises(UsageError, match=says):
-        use(Whole(a))
+        use(SymbolicInt(a))

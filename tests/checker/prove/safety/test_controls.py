@@ -6,11 +6,11 @@ from functools import cache
 
 import pytest
 
-from raftproof.prove.safety.finite import SMALL, FiniteSearch, Size
+from raftproof.prove.safety.finite import SMALL, FiniteSearch, UniverseSize
 from raftproof.prove.safety.induction_text import counterexample_text
 from raftproof.prove.safety.obligations import Obligation, obligations
 from raftproof.prove.safety.portfolio import MEDIUM_RLIMIT, SHORT_RLIMIT, Portfolio, load_certificate
-from raftspec.logic import Claim
+from raftspec.logic import Proposition
 from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
 from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant
@@ -24,22 +24,24 @@ def name_of(mutant: Mutant) -> str:
     return mutant.name
 
 
-def sizes_of(mutant: Mutant) -> Sequence[Size]:
+def sizes_of(mutant: Mutant) -> Sequence[UniverseSize]:
     """Return the universes in which a counterexample is searched for."""
     configurations = mutant.configurations
     if not configurations:
-        return (*SMALL, Size(2, 4))  # one counterexample needs numbers up to 4
-    return [Size(len(frozenset().union(*configurations[-1])), numbers, 1, 4, configurations) for numbers in (2, 3)]
+        return (*SMALL, UniverseSize(2, 4))  # one counterexample needs numbers up to 4
+    return [
+        UniverseSize(len(frozenset().union(*configurations[-1])), numbers, 1, 4, configurations) for numbers in (2, 3)
+    ]
 
 
 @cache
-def search_in(size: Size) -> FiniteSearch:
-    """Return the search for all mutants: their claims are the same, and the obligations have the changed actions."""
+def search_in(size: UniverseSize) -> FiniteSearch:
+    """Return the search for all mutants: their propositions are the same, and the obligations have the changed actions."""
     return FiniteSearch(RAFT, size)
 
 
 @cache
-def portfolio_with(axioms: tuple[Claim, ...]) -> Portfolio:
+def portfolio_with(axioms: tuple[Proposition, ...]) -> Portfolio:
     """Return the prover for all mutants with these axioms."""
     return Portfolio(replace(RAFT, axioms=axioms))
 
@@ -47,7 +49,9 @@ def portfolio_with(axioms: tuple[Claim, ...]) -> Portfolio:
 def not_preserved(mutant: Mutant) -> list[Obligation]:
     """Return the obligations that the mutant breaks, without lemmas: it may break these instead."""
     every = obligations(replace(mutant.specification, lemmas={}))
-    broken = [o for o in every if (o.rule, o.part_of) == ("preserved", mutant.action) and o.claim.name in mutant.breaks]
+    broken = [
+        o for o in every if (o.rule, o.part_of) == ("preserved", mutant.action) and o.proposition.name in mutant.breaks
+    ]
     assert len(broken) == len(mutant.breaks)
     return broken
 
@@ -55,8 +59,8 @@ def not_preserved(mutant: Mutant) -> list[Obligation]:
 @pytest.mark.thorough(but=["vote-twice"])
 @pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
 def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> None:
-    claims = not_preserved(mutant)
-    found = next(filter(None, (search_in(size).counterexample(claims) for size in sizes_of(mutant))))
+    propositions = not_preserved(mutant)
+    found = next(filter(None, (search_in(size).counterexample(propositions) for size in sizes_of(mutant))))
     assert found.action is not None
     assert found.action.name == mutant.action
     assert set(found.broken) & set(mutant.breaks)

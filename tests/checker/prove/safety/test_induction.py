@@ -17,8 +17,8 @@ from raftproof.errors import FormatError
 from raftproof.prove import prove_raft
 from raftproof.prove.safety.induction import every_action_happens, theorems
 from raftproof.prove.safety.obligations import Obligation, obligations
-from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, STRATEGIES, Found, Portfolio, load_certificate
-from raftspec.logic import FALSE, Apply, Claim, Specification, all_of, for_all, implies, parts
+from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, STRATEGIES, Portfolio, Proof, load_certificate
+from raftspec.logic import FALSE, Apply, Proposition, Specification, all_of, for_all, implies, parts
 from raftspec.proof import RAFT
 from raftspec.raft import current_term, leader, n, p
 from tests.conftest import ROOT, THOROUGH
@@ -37,18 +37,20 @@ def only(*actions: str) -> Specification:
     return replace(RAFT, actions=tuple(map(RAFT.action, actions)), lemmas=lemmas)
 
 
-def test_every_claim_is_an_obligation_of_every_action_that_changes_what_it_mentions() -> None:
+def test_every_proposition_is_an_obligation_of_every_action_that_changes_what_it_mentions() -> None:
     keys = {obligation.key for obligation in OBLIGATIONS}
     assert len(keys) == len(OBLIGATIONS)
-    assert {f"initial/{claim.name}" for claim in RAFT.invariants} <= keys
-    assert {f"follows/{claim.name}" for claim in RAFT.safety} <= keys
-    assert {f"step/NoChange/{claim.name}" for claim in RAFT.steps} <= keys
+    assert {f"initial/{proposition.name}" for proposition in RAFT.invariants} <= keys
+    assert {f"follows/{proposition.name}" for proposition in RAFT.safety} <= keys
+    assert {f"step/NoChange/{proposition.name}" for proposition in RAFT.steps} <= keys
     assert {f"derived/{derivation.name}/conclusion" for derivation in RAFT.derived} <= keys
-    for action, (rule, claims) in product(RAFT.actions, {"preserved": RAFT.invariants, "step": RAFT.steps}.items()):
+    for action, (rule, propositions) in product(
+        RAFT.actions, {"preserved": RAFT.invariants, "step": RAFT.steps}.items()
+    ):
         changed = {assignment.function.name for assignment in action.update}
-        for claim in claims:
-            mentioned = {part.function.name for part in parts(claim.formula) if isinstance(part, Apply)}
-            assert (f"{rule}/{action.name}/{claim.name}" in keys) == bool(mentioned & changed)
+        for proposition in propositions:
+            mentioned = {part.function.name for part in parts(proposition.formula) if isinstance(part, Apply)}
+            assert (f"{rule}/{action.name}/{proposition.name}" in keys) == bool(mentioned & changed)
 
 
 def test_every_obligation_belongs_to_one_theorem() -> None:
@@ -80,20 +82,20 @@ def test_stored_proofs_use_few_hypotheses() -> None:
 
 
 def test_a_stored_proof_is_not_believed() -> None:
-    """What a certificate claims is put to Z3: support that is not enough proves nothing."""
+    """What a certificate says is put to Z3: support that is not enough proves nothing."""
     key = "preserved/HandleRequestVote/One Vote a Term"
     obligation = next(obligation for obligation in OBLIGATIONS if obligation.key == key)
     assert portfolio().replay(obligation, load_certificate()[key]) is not None
     for support in ((), ("guard",), ("One Vote a Term",)):
-        assert portfolio().replay(obligation, Found(load_certificate()[key].strategy, support)) is None
-    assert portfolio().replay(obligation, Found("no such strategy", load_certificate()[key].support)) is None
-    assert portfolio().replay(obligation, Found(load_certificate()[key].strategy, ("no such hypothesis",))) is None
+        assert portfolio().replay(obligation, Proof(load_certificate()[key].strategy, support)) is None
+    assert portfolio().replay(obligation, Proof("no such strategy", load_certificate()[key].support)) is None
+    assert portfolio().replay(obligation, Proof(load_certificate()[key].strategy, ("no such hypothesis",))) is None
 
 
-FALSE_CLAIMS = [
-    Claim("One Term", for_all([n, p], current_term[n] == current_term[p]), "False of servers that lag behind."),
-    Claim("No Leader", for_all([n], ~leader[n]), "False once there is one."),
-    Claim(
+FALSE_PROPOSITIONS = [
+    Proposition("One Term", for_all([n, p], current_term[n] == current_term[p]), "False of servers that lag behind."),
+    Proposition("No Leader", for_all([n], ~leader[n]), "False once there is one."),
+    Proposition(
         "Leaders Lead Everyone",
         for_all([n, p], implies(all_of(leader[n], leader[p]), current_term[n] == current_term[p])),
         "False: an old leader may not know yet.",
@@ -101,15 +103,15 @@ FALSE_CLAIMS = [
 ]
 
 
-@pytest.mark.parametrize("claim", FALSE_CLAIMS, ids=lambda claim: claim.name)
+@pytest.mark.parametrize("proposition", FALSE_PROPOSITIONS, ids=lambda proposition: proposition.name)
 @pytest.mark.parametrize("strategy", STRATEGIES, ids=lambda name: name)
 def test_what_is_false_is_not_proved_by_any_strategy(
-    claim: Claim, strategy: str, monkeypatch: pytest.MonkeyPatch
+    proposition: Proposition, strategy: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not THOROUGH:
         monkeypatch.setattr("raftproof.prove.safety.portfolio.MEDIUM_RLIMIT", 100_000)
     support = tuple(invariant.name for invariant in RAFT.invariants)
-    assert portfolio().replay(Obligation("follows", claim), Found(strategy, support)) is None
+    assert portfolio().replay(Obligation("follows", proposition), Proof(strategy, support)) is None
 
 
 @pytest.fixture
@@ -121,7 +123,7 @@ def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("hasty")
 def test_what_does_not_follow_is_refuted_by_a_state() -> None:
-    proof = prove_raft(load_certificate(), replace(only(), derived=(), safety=(FALSE_CLAIMS[1],)))
+    proof = prove_raft(load_certificate(), replace(only(), derived=(), safety=(FALSE_PROPOSITIONS[1],)))
     outcome = next(outcome for outcome in proof.outcomes if outcome.name == "No Leader")
     assert outcome.verdict == "refuted"
     assert "\n  leader: s0\n" in outcome.counterexample
@@ -129,9 +131,9 @@ def test_what_does_not_follow_is_refuted_by_a_state() -> None:
 
 @pytest.mark.thorough
 @pytest.mark.usefixtures("hasty")
-def test_a_derived_claim_that_is_false_is_refuted_by_a_state() -> None:
+def test_a_derived_proposition_that_is_false_is_refuted_by_a_state() -> None:
     """Without the invariant that it rests on, committed entries may be missing from a later leader's log."""
-    invariants = tuple(claim for claim in RAFT.invariants if claim.name != "Committers Acknowledged")
+    invariants = tuple(proposition for proposition in RAFT.invariants if proposition.name != "Committers Acknowledged")
     outcome = prove_raft(load_certificate(), replace(only(), invariants=invariants, safety=())).outcomes[1]
     assert outcome.verdict == "refuted"
     assert outcome.detail == 'it does not follow: "Leaders Have What Is Committed"'
@@ -142,17 +144,17 @@ def test_a_derived_claim_that_is_false_is_refuted_by_a_state() -> None:
 def test_an_invariant_that_is_not_one_leaves_safety_unproved() -> None:
     """A false conjunct among the invariants could prove anything; so nothing that follows from it counts."""
     specification = only("BecomeLeader", "Timeout")
-    proof = prove_raft(load_certificate(), replace(specification, invariants=(*RAFT.invariants, FALSE_CLAIMS[1])))
+    proof = prove_raft(load_certificate(), replace(specification, invariants=(*RAFT.invariants, FALSE_PROPOSITIONS[1])))
     verdict = {outcome.name: outcome.verdict for outcome in proof.outcomes}
     assert verdict["BecomeLeader preserves the invariant"] == "refuted"
     assert verdict["Timeout preserves the invariant"] == "proved"
-    assert {verdict[claim.name] for claim in (*RAFT.safety, *RAFT.steps)} == {"inconclusive"}
+    assert {verdict[proposition.name] for proposition in (*RAFT.safety, *RAFT.steps)} == {"inconclusive"}
 
 
 def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -> None:
-    claim = Claim("Somebody Leads", ~for_all([n], ~leader[n]), "False at first.")
+    proposition = Proposition("Somebody Leads", ~for_all([n], ~leader[n]), "False at first.")
     outcome = prove_raft(
-        load_certificate(), replace(only(), derived=(), safety=(), invariants=(*RAFT.invariants, claim))
+        load_certificate(), replace(only(), derived=(), safety=(), invariants=(*RAFT.invariants, proposition))
     ).outcomes[0]
     assert outcome.verdict == "refuted"
     assert outcome.detail == 'the initial state breaks "Somebody Leads"'
@@ -163,7 +165,7 @@ def test_an_invariant_that_is_false_at_first_is_refuted_by_the_initial_state() -
 def test_a_lemma_that_is_false_stops_the_proof_of_its_action(monkeypatch: pytest.MonkeyPatch) -> None:
     """It is not used for what comes after it."""
     monkeypatch.setattr("raftproof.prove.safety.induction.find_counterexample", lambda *_: None)
-    lemma = Claim("wrong", ~leader[n], "False.")
+    lemma = Proposition("wrong", ~leader[n], "False.")
     specification = replace(only("ClientRequest"), derived=(), safety=(), lemmas={"ClientRequest": (lemma,)})
     outcome = next(
         o for o in prove_raft(load_certificate(), specification).outcomes if o.name.startswith("ClientRequest")
@@ -183,7 +185,7 @@ def test_a_guard_that_excludes_everything_is_no_proof() -> None:
 
 def test_hypotheses_that_contradict_each_other_are_no_proof() -> None:
     """From them everything follows. But they are false of what is executed."""
-    axiom = Claim("False", for_all([n], ~(n == n)), "Never true.")
+    axiom = Proposition("False", for_all([n], ~(n == n)), "Never true.")
     outcome = every_action_happens(replace(RAFT, axioms=(*RAFT.axioms, axiom)))
     assert outcome.verdict == "refuted"
     assert outcome.detail == "false in a state that is reached: False"
@@ -238,10 +240,10 @@ def test_a_wrong_guard_written_into_the_specification(
 @pytest.mark.parametrize(
     ("text", "says"),
     [
-        ("", "not a certificate"),
-        ("[]", "not a certificate"),
-        ('{"schema": "x", "solver": "", "proofs": {}}', "has schema 'x'"),
-        ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "not a certificate"),
+        ("", "invalid certificate"),
+        ("[]", "invalid certificate"),
+        ('{"schema": "x", "solver": "", "proofs": {}}', "invalid schema 'x'"),
+        ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "invalid certificate"),
     ],
 )
 def test_what_is_no_certificate(text: str, says: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

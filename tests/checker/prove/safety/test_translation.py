@@ -9,8 +9,8 @@ import pytest
 import z3
 
 from raftproof.prove.safety import symbolic
-from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, Run
-from raftproof.prove.safety.finite import OF_ENTRIES, Finite, Size, state_claims
+from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, Execution
+from raftproof.prove.safety.finite import OF_ENTRIES, Finite, UniverseSize, state_propositions
 from raftproof.prove.safety.symbolic import Scope
 from raftspec.logic import Function, Kind, Sort
 from raftspec.logic.evaluator import Evaluator, State, Value
@@ -26,9 +26,9 @@ EVALUATOR = Evaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configu
 ELEMENTS: Mapping[Sort, list[Value]] = {
     sort: list(EVALUATOR.universe.domain(sort)) for sort in (QUORUM, ENTRY, CONFIGURATION)
 }
-FINITE = Finite(Size(SERVERS, NUMBERS, MESSAGES, len(ELEMENTS[ENTRY]), CONFIGURATIONS))
+FINITE = Finite(UniverseSize(SERVERS, NUMBERS, MESSAGES, len(ELEMENTS[ENTRY]), CONFIGURATIONS))
 TABLES = FINITE.state(RAFT.functions)
-CLAIMS = RAFT.safety + state_claims(RAFT)
+PROPOSITIONS = RAFT.safety + state_propositions(RAFT)
 
 
 def number_of(sort: Sort, value: Any) -> Any:
@@ -59,7 +59,7 @@ def known(state: State) -> Mapping[str, Callable[..., Any]]:
 
 
 def changed(state: State, random: Random) -> State:
-    """Return the state with a value changed, so that claims may be false."""
+    """Return the state with a value changed, so that propositions may be false."""
     function = random.choice(RAFT.state)
     point = tuple(random.choice(list(EVALUATOR.universe.domain(sort))) for sort in function.arguments)
     value = random.choice(list(EVALUATOR.universe.domain(function.result)))
@@ -67,19 +67,19 @@ def changed(state: State, random: Random) -> State:
     return {**state, function.name: values if value == EVALUATOR.default(function) else {**values, point: value}}
 
 
-def runs(seed: int, length: int) -> Iterator[Run]:
+def runs(seed: int, length: int) -> Iterator[Execution]:
     yield from Walker(EVALUATOR, guided=0.9).walk(Random(seed), length)
 
 
 @pytest.mark.parametrize("seed", range(cases(10)))
-def test_claims_are_true_of_the_same_states(seed: int) -> None:
+def test_propositions_are_true_of_the_same_states(seed: int) -> None:
     random = Random(seed)
     said = set()
     for run in islice(runs(seed, 60), None, None, 12):
         for state in (run.state, changed(run.state, random), changed(changed(run.state, random), random)):
-            for claim in CLAIMS:
-                expected = EVALUATOR.value(claim.formula, state)
-                assert FINITE.value(claim.formula, Scope(known(state))) is expected, claim.name
+            for proposition in PROPOSITIONS:
+                expected = EVALUATOR.value(proposition.formula, state)
+                assert FINITE.value(proposition.formula, Scope(known(state))) is expected, proposition.name
                 said.add(expected)
     assert said == {False, True}
 
@@ -101,9 +101,9 @@ def test_actions_lead_to_the_same_states(seed: int) -> None:
         for function in RAFT.state:
             for numbers in FINITE.arguments(function):
                 assert after[function.name](*numbers) == value_at(run.state, function, numbers), function.name
-        for claim in RAFT.steps:
-            expected = EVALUATOR.value(claim.formula, run.before, run.state)
-            assert FINITE.value(claim.formula, Scope(known(run.before), after)) is expected, claim.name
+        for proposition in RAFT.steps:
+            expected = EVALUATOR.value(proposition.formula, run.before, run.state)
+            assert FINITE.value(proposition.formula, Scope(known(run.before), after)) is expected, proposition.name
         spoilt = changed(run.before, random)
         may_happen = EVALUATOR.refusal(action, spoilt, step.arguments) is None
         assert FINITE.guard(action, scope_of(step, run.before)) is True
@@ -124,8 +124,8 @@ def test_an_unknown_argument_chooses_from_the_table(function: Function) -> None:
 
 
 def test_a_wrong_translation_is_noticed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The comparison can fail: with "at most" taken for "less", claims come out otherwise."""
+    """The comparison can fail: with "at most" taken for "less", propositions come out otherwise."""
     monkeypatch.setitem(symbolic.OPERATORS, "<=", lambda a, b: a < b)  # type: ignore[arg-type]
     state = list(runs(0, 60))[-1].state
-    said = {claim.name: FINITE.value(claim.formula, Scope(known(state))) for claim in CLAIMS}
-    assert any(said[claim.name] != EVALUATOR.value(claim.formula, state) for claim in CLAIMS)
+    said = {proposition.name: FINITE.value(proposition.formula, Scope(known(state))) for proposition in PROPOSITIONS}
+    assert any(said[proposition.name] != EVALUATOR.value(proposition.formula, state) for proposition in PROPOSITIONS)

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Any
 
-from raftproof.prove.safety.executions import ActionStep, Run
+from raftproof.prove.safety.executions import ActionStep, Execution
 from raftproof.prove.safety.obligations import is_affected
-from raftspec.logic import Apply, Claim, Expression, Function, functions_in, parts
+from raftspec.logic import Apply, Expression, Function, Proposition, functions_in, parts
 from raftspec.logic.evaluator import Evaluator, State, Value
 from raftspec.raft import (
     CONFIGURATION,
@@ -34,25 +34,27 @@ def functions_of(formula: Expression) -> set[Function]:
     return functions_in(formula)
 
 
-def broken_by_last_step(run: Run, claims: Iterable[Claim]) -> list[str]:
-    """Return the names of the claims that are false now, of those that mention a function that the last step changed.
+def broken_by_last_step(run: Execution, propositions: Iterable[Proposition]) -> list[str]:
+    """Return the names of the propositions that are false now, of those that mention a function that the last step changed.
 
     The others are as true as before the step.
     """
     action = run.evaluator.specification.action(run.steps[-1].action)
-    return broken(run, (claim for claim in claims if is_affected(functions_of(claim.formula), action)))
+    return broken(
+        run, (proposition for proposition in propositions if is_affected(functions_of(proposition.formula), action))
+    )
 
 
-def broken(run: Run, claims: Iterable[Claim]) -> list[str]:
-    """Return the names of the claims that are false in the current state or for the last step."""
+def broken(run: Execution, propositions: Iterable[Proposition]) -> list[str]:
+    """Return the names of the propositions that are false in the current state or for the last step."""
     found = []
-    for claim in claims:
-        state = run.before if speaks_of_after(claim.formula) else run.state
-        found += run.evaluator.broken([claim], state, run.state)
+    for proposition in propositions:
+        state = run.before if speaks_of_after(proposition.formula) else run.state
+        found += run.evaluator.broken([proposition], state, run.state)
     return found
 
 
-class Cluster(Run):
+class Cluster(Execution):
     """A run with typical sequences of actions. Servers are numbers."""
 
     def __init__(self, evaluator: Evaluator, initial: State) -> None:
@@ -61,7 +63,7 @@ class Cluster(Run):
         self.configurations: Sequence[Any] = evaluator.universe.domain(CONFIGURATION)
 
     def perform(self, action: str, **arguments: Value) -> None:
-        """Execute an action. Raises the errors of `Run.take`."""
+        """Execute an action. Raises the errors of `Execution.take`."""
         self.take(ActionStep(action, arguments))
 
     def now(self, function: Function, *arguments: Value) -> Value:

@@ -2,8 +2,8 @@
 
 from collections.abc import Callable, Sequence
 
-from raftproof.prove.safety.executions import GuardError, Run
-from raftspec.logic import Claim, Specification, SpecificationError
+from raftproof.prove.safety.executions import Execution, GuardError
+from raftspec.logic import Proposition, Specification, SpecificationError
 from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
 from raftspec.universe import VoterSets, cluster
@@ -33,12 +33,12 @@ def performed(script: Script, evaluator: Evaluator) -> Cluster:
     return run
 
 
-def promises(specification: Specification) -> tuple[Claim, ...]:
+def safety_properties(specification: Specification) -> tuple[Proposition, ...]:
     """Return the properties that users rely on, about states and about steps."""
     return specification.safety + specification.steps
 
 
-def shortened(run: Run, is_kept: Callable[[Run], bool]) -> Run:
+def shortened(run: Execution, is_kept: Callable[[Execution], bool]) -> Execution:
     """Remove steps from a run until no single step can be removed.
 
     Each shorter run must be a valid execution for which `is_kept` is true.
@@ -46,7 +46,7 @@ def shortened(run: Run, is_kept: Callable[[Run], bool]) -> Run:
     position = len(run.steps) - 1
     while position >= 0:
         try:
-            shorter = Run(run.evaluator, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
+            shorter = Execution(run.evaluator, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
         except (GuardError, SpecificationError):
             shorter = None
         if shorter is not None and is_kept(shorter):
@@ -55,7 +55,7 @@ def shortened(run: Run, is_kept: Callable[[Run], bool]) -> Run:
     return run
 
 
-def counterexample(mutant: Mutant) -> Run | None:
+def counterexample(mutant: Mutant) -> Execution | None:
     """Return a minimal execution of a mutant that breaks its invariants, or None.
 
     If the mutant violates a safety property, the last step does so.
@@ -64,21 +64,21 @@ def counterexample(mutant: Mutant) -> Run | None:
     if script is None:
         return None
     evaluator = in_universe(mutant.specification, script, mutant.configurations)
-    promise = [claim for claim in promises(RAFT) if claim.name == mutant.violates]
-    invariants = [claim for claim in RAFT.invariants if claim.name in mutant.breaks]
+    violated = [proposition for proposition in safety_properties(RAFT) if proposition.name == mutant.violates]
+    invariants = [proposition for proposition in RAFT.invariants if proposition.name in mutant.breaks]
 
-    def is_kept(run: Run) -> bool:
-        return bool(broken(run, promise)) == bool(promise) and first_broken(run, invariants) is not None
+    def is_kept(run: Execution) -> bool:
+        return bool(broken(run, violated)) == bool(violated) and first_broken(run, invariants) is not None
 
     scripted = performed(script, evaluator)
-    return shortened(Run(evaluator, scripted.initial, scripted.steps), is_kept)
+    return shortened(Execution(evaluator, scripted.initial, scripted.steps), is_kept)
 
 
-def first_broken(run: Run, claims: Sequence[Claim]) -> int | None:
-    """Return the number of steps until one of these claims is false, or None if all stay true."""
-    again = Run(run.evaluator, run.initial)
+def first_broken(run: Execution, propositions: Sequence[Proposition]) -> int | None:
+    """Return the number of steps until one of these propositions is false, or None if all stay true."""
+    again = Execution(run.evaluator, run.initial)
     for position, step in enumerate(run.steps, 1):
         again.take(step)
-        if broken_by_last_step(again, claims):
+        if broken_by_last_step(again, propositions):
             return position
     return None
