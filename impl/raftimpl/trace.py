@@ -1,4 +1,4 @@
-"""Steps of servers as JSON, in the trace format of the oracle (docs/reference/traces.md).
+"""Steps of servers as JSON, in the format of `raftproof judge trace` (docs/reference/traces.md).
 
 A message is recorded with its sender, receiver and content, so both servers record it alike.
 """
@@ -22,7 +22,7 @@ HEX = "hex:"
 DIGEST = "sha256:"
 """Prefix of a long command, which is recorded as its SHA-256 hash."""
 
-LONGEST_TEXT = 128
+MAX_TEXT_BYTES = 128
 """Maximum length in bytes of a command that is recorded in full."""
 
 EVENTS: Mapping[type, str] = {
@@ -135,7 +135,7 @@ def configuration_record(names: Sequence[str], configuration: core.Configuration
 
 def text_of(command: bytes) -> str:
     """Return a command as text, different for each command unless SHA-256 collides."""
-    if len(command) > LONGEST_TEXT:
+    if len(command) > MAX_TEXT_BYTES:
         return DIGEST + sha256(command).hexdigest()
     try:
         text = command.decode("utf-8")
@@ -163,7 +163,7 @@ def message_fields(names: Sequence[str], message: core.Message) -> tuple[str, Js
             last = {"last_index": message.last_log_index, "last_term": message.last_log_term}
             return "PreVote", {"term": message.term + 1, **last}
         case core.PreVoteResponse(vote_granted=is_granted):
-            return "PreVoteResponse", {"term": message.term + is_granted, "granted": is_granted}
+            return "PreVoteResponse", {"term": message.term + 1 if is_granted else message.term, "granted": is_granted}
         case core.AppendEntries():
             return "AppendEntries", {
                 "prev_index": message.prev_log_index,

@@ -165,7 +165,8 @@ def steps_ahead(
     Its server had applied all changes but one when those up to `behind` counted for it. So there is at most one change
     between the two indexes, and what was settled before it is the configuration at `behind`.
     """
-    entry, change = end.entry, end.change_before(ahead)
+    entry = end.entry
+    change = end.change_before(ahead)
     term = term_of[entry(change)]
     before = change_settled[term, change]
     between = all_of(behind <= ahead, behind < change)
@@ -210,7 +211,8 @@ def steps_to_commit(end: LogEnd, kept: Expression) -> tuple[Proposition, ...]:
         step("the same log", ~is_own, end.last >= 1, end.last_term == t, then=any_of(has, are_close)),
         *steps_between(own, end, any_of(end.last == 0, end.last_term < t)),
     )
-    one, other = commit_counted[t, i], end.counted
+    one = commit_counted[t, i]
+    other = end.counted
     applied_ = (
         step(
             f"{end.name} has what the committer had applied",

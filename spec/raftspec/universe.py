@@ -81,16 +81,16 @@ def cluster(
             INDEX: range(indexes + 1),
             CONFIGURATION: tuple(configurations) or (first,),
         },
-        {  # An entry is read by position: any tuple in the order of `Entry` will do.
+        {
             "member": lambda server, quorum: server in quorum,
             "common": lambda one, other: min(one & other, default=0),
-            "term_of": lambda entry: entry[0],
+            "term_of": lambda entry: entry.term,
             "is_voter": lambda server, members: members.is_voter(server),
             "is_quorum": lambda quorum, members: not configurations or members.is_quorum(quorum),
             "may_follow": lambda one, other: one.may_lead_to(other),
             "first_configuration": lambda: first,
-            "configuration_of": lambda entry: entry[2] if configurations else first,
-            "changed_at": lambda entry: entry[3] if configurations else 0,
+            "configuration_of": lambda entry: entry.members if configurations else first,
+            "changed_at": lambda entry: entry.changed_at if configurations else 0,
             "when_appended": lambda: when_appended,
         },
     )

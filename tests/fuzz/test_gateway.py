@@ -5,7 +5,7 @@ from typing import Any
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.gateway import text_of
-from raftimpl.etcd.wire.http_server import HttpConnection, Request, Response
+from raftimpl.etcd.wire.http_server import HttpConnection, HttpRequest, HttpResponse
 from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json
 from raftimpl.http2.budgets import SharedBudgets
 from raftimpl.store.errors import RequestError
@@ -64,8 +64,8 @@ class Recorder(asyncio.Transport):
         pass
 
 
-async def answer(request: Request) -> Response:
-    return Response(200, request.body)
+async def answer(request: HttpRequest) -> HttpResponse:
+    return HttpResponse(200, request.body)
 
 
 async def served(data: bytes) -> None:

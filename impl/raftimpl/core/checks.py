@@ -57,7 +57,8 @@ def check_input(state: ServerState, voters: Collection[int], input: Input) -> No
 
 def message_faults(state: ServerState, input: Receive) -> Iterator[str]:  # noqa: C901 - one case for each message
     """Yield the faults of a message. Its sender need not be a member: this server's configuration may be old."""
-    sender, message = input.sender, input.message
+    sender = input.sender
+    message = input.message
     if sender == state.id or not 0 <= sender <= MAX_SERVER_ID:
         yield f"invalid sender {sender!r}: expected the id of another server, from 0 to {MAX_SERVER_ID}"
     if not isinstance(message, Message):
@@ -161,7 +162,8 @@ def committed_entries_stay(before: ServerState, step: Step) -> bool:
 
 def snapshots_only_advance(before: ServerState, step: Step) -> bool:
     """Only a more recent snapshot replaces a snapshot (section 7)."""
-    old, new = before.log.snapshot, step.state.log.snapshot
+    old = before.log.snapshot
+    new = step.state.log.snapshot
     return new == old or new.last_included_index > old.last_included_index
 
 

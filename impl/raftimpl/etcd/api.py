@@ -23,9 +23,9 @@ from raftimpl.etcd.watch.service import Watch
 from raftimpl.etcd.wire.connections import Connections
 from raftimpl.etcd.wire.gateway import JSON, Gateway
 from raftimpl.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
-from raftimpl.etcd.wire.http_server import PageRequest, Request, Response, plain
+from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, PageRequest, plain
 from raftimpl.etcd.wire.listener import Address
-from raftimpl.etcd.wire.tls import ClientTls
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.http2.headers import Headers
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
@@ -50,7 +50,7 @@ class ApiServer:
     """
 
     def __init__(
-        self, backend: Backend, listen: Sequence[Address], tls: ClientTls | None = None, options: ApiOptions = DEFAULTS
+        self, backend: Backend, listen: Sequence[Address], tls: TlsFiles | None = None, options: ApiOptions = DEFAULTS
     ) -> None:
         self._backend = backend
         self._listen = listen
@@ -87,27 +87,27 @@ class ApiServer:
             end_with_error(stream, refusal)
             return StreamHandler(connection, stream)
 
-    async def _answer(self, request: Request) -> Response:
+    async def _answer(self, request: HttpRequest) -> HttpResponse:
         """Answer a request over HTTP without gRPC: a page, or a call with JSON."""
         if request.method == "OPTIONS":
-            return Response(HTTPStatus.OK)
+            return HttpResponse(HTTPStatus.OK)
         return await self._gateway(request) or await self._page(request)
 
-    async def _page(self, request: Request) -> Response:
+    async def _page(self, request: HttpRequest) -> HttpResponse:
         if request.path not in PAGES:
             return plain(HTTPStatus.NOT_FOUND, "404 page not found")
         if request.method != "GET":
             return plain(HTTPStatus.METHOD_NOT_ALLOWED, headers={"Allow": "GET"})
         if request.path == "/version":
-            return Response(HTTPStatus.OK, json.dumps(VERSIONS, separators=(",", ":")).encode(), JSON)
+            return HttpResponse(HTTPStatus.OK, json.dumps(VERSIONS, separators=(",", ":")).encode(), JSON)
         if request.path == "/metrics":
-            return Response(HTTPStatus.OK, generate_latest(self._metrics), METRICS_TYPE)
+            return HttpResponse(HTTPStatus.OK, generate_latest(self._metrics), METRICS_TYPE)
         return await probe(self._backend, request)
 
     async def serve_pages(self, address: Address, with_tls: bool) -> None:
         """Serve metrics and probes at another address, without access to the store. Raises OSError."""
         monitors = Connections(self._page, partial(PageRequest, application=self._page))
-        monitors.most = MAX_MONITORS
+        monitors.max_connections = MAX_MONITORS
         self._monitors.append(monitors)
         await monitors.listen([address], self._tls.context() if with_tls and self._tls else None)
 

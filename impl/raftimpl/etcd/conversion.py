@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec.structs import asdict
 
@@ -49,21 +49,21 @@ def delete_range_request(message: rpc.DeleteRangeRequest) -> store.DeleteRange:
     return store.DeleteRange(message.key, message.range_end, message.prev_kv)
 
 
-def txn_request(message: rpc.TxnRequest, most: int, level: int = 1) -> store.Txn:
+def txn_request(message: rpc.TxnRequest, max_operations: int, level: int = 1) -> store.Txn:
     """Return the transaction at a nesting level.
 
-    Raises RequestError for an invalid operation, more than `most` operations in a list, and too many levels. These
-    limits are checked first, as converting a message with a million operations would take long.
+    Raises RequestError for an invalid operation, more than `max_operations` operations in a list, and too many levels.
+    These limits are checked first, as converting a message with a million operations would take long.
     """
     count = max(len(message.compare), len(message.success), len(message.failure))
-    if count > most:
+    if count > max_operations:
         raise errors.too_many_operations()
     if level > MAX_NESTED_TXNS:
         raise nested_too_deep()
     return store.Txn(
         tuple(map(compare, message.compare)),
-        tuple(operation(each, most - count, level) for each in message.success),
-        tuple(operation(each, most - count, level) for each in message.failure),
+        tuple(operation(each, max_operations - count, level) for each in message.success),
+        tuple(operation(each, max_operations - count, level) for each in message.failure),
     )
 
 
@@ -73,9 +73,9 @@ MAX_NESTED_OPERATIONS = 3_000
 
 def count_operations(message: rpc.TxnRequest, max_txn_ops: int) -> int:
     """Return the number of operations, including those of nested transactions. Raises RequestError for too many."""
-    most = max(MAX_NESTED_OPERATIONS, 2 * max_txn_ops)
-    count = sum(1 for _ in islice(all_operations(message), most + 1))
-    if count > most:
+    max_operations = max(MAX_NESTED_OPERATIONS, 2 * max_txn_ops)
+    count = sum(1 for _ in islice(all_operations(message), max_operations + 1))
+    if count > max_operations:
         raise errors.too_many_operations()
     return count
 
@@ -87,27 +87,25 @@ def all_operations(message: rpc.TxnRequest) -> Iterator[rpc.RequestOp]:
             yield from all_operations(each.request_txn)
 
 
-OPERATIONS: dict[str, Callable[[Any], store.Operation]] = {
-    "request_range": range_request,
-    "request_put": put_request,
-    "request_delete_range": delete_range_request,
-}
-
-
-def operation(message: rpc.RequestOp, most: int, level: int) -> store.Operation:
+def operation(message: rpc.RequestOp, max_operations: int, level: int) -> store.Operation:
     """Return an operation of a transaction. If it is missing, the error has the same misleading text as in etcd."""
     name = message.WhichOneof("request")
     if name is None:
         raise errors.key_not_found()
-    if name == "request_txn":
-        return txn_request(message.request_txn, most, level + 1)
-    return OPERATIONS[name](getattr(message, name))
+    if name == "request_range":
+        return range_request(message.request_range)
+    if name == "request_put":
+        return put_request(message.request_put)
+    if name == "request_delete_range":
+        return delete_range_request(message.request_delete_range)
+    return txn_request(message.request_txn, max_operations, level + 1)
 
 
 def compare(message: rpc.Compare) -> store.Compare:
     """Return the condition. Its target selects the field of the operand; unset means 0 or empty."""
     try:
-        result, target = store.CompareResult(message.result), store.CompareTarget(message.target)
+        result = store.CompareResult(message.result)
+        target = store.CompareTarget(message.target)
     except ValueError:
         text = "raftproof: unknown target or result of a comparison"
         raise errors.RequestError(errors.Code.INVALID_ARGUMENT, text) from None
@@ -134,9 +132,9 @@ STEP_KEYS = 50
 
 
 def response_message(response: store.Response, header: rpc.ResponseHeader) -> Steps[Any]:
-    _, message_type, fill = RESPONSES[type(response)]
-    message = message_type(header=header)
-    yield from fill(message, response)
+    conversion = RESPONSES[type(response)]
+    message = conversion.message_type(header=header)
+    yield from conversion.fill(message, response)
     return message
 
 
@@ -147,7 +145,8 @@ def fill_key_values(field: Any, kvs: Sequence[store.KeyValue]) -> Steps[None]:
 
 
 def fill_range_response(message: rpc.RangeResponse, response: store.RangeResponse) -> Steps[None]:
-    message.more, message.count = response.more, response.count
+    message.more = response.more
+    message.count = response.count
     yield from fill_key_values(message.kvs, response.kvs)
 
 
@@ -166,16 +165,27 @@ def fill_txn_response(message: rpc.TxnResponse, response: store.TxnResponse) -> 
     """Set the responses to the operations. Their headers contain only the revision."""
     message.succeeded = response.succeeded
     for each in response.responses:
-        field, _, fill = RESPONSES[type(each)]
-        inner = getattr(message.responses.add(), field)
+        conversion = RESPONSES[type(each)]
+        inner = getattr(message.responses.add(), conversion.txn_field)
         inner.header.revision = each.revision
-        yield from fill(inner, each)
+        yield from conversion.fill(inner, each)
 
 
-RESPONSES: dict[type, tuple[str, type[Any], Callable[[Any, Any], Iterable[None]]]] = {
-    store.RangeResponse: ("response_range", rpc.RangeResponse, fill_range_response),
-    store.PutResponse: ("response_put", rpc.PutResponse, fill_put_response),
-    store.DeleteRangeResponse: ("response_delete_range", rpc.DeleteRangeResponse, fill_delete_range_response),
-    store.TxnResponse: ("response_txn", rpc.TxnResponse, fill_txn_response),
+class ResponseConversion(NamedTuple):
+    """How to convert one type of the store's responses."""
+
+    txn_field: str
+    """The field of `rpc.ResponseOp` that contains it in the response of a transaction."""
+    message_type: type[Any]
+    fill: Callable[[Any, Any], Iterable[None]]
+    """Copies the fields of a response to its message, in steps."""
+
+
+RESPONSES: dict[type, ResponseConversion] = {
+    store.RangeResponse: ResponseConversion("response_range", rpc.RangeResponse, fill_range_response),
+    store.PutResponse: ResponseConversion("response_put", rpc.PutResponse, fill_put_response),
+    store.DeleteRangeResponse: ResponseConversion(
+        "response_delete_range", rpc.DeleteRangeResponse, fill_delete_range_response
+    ),
+    store.TxnResponse: ResponseConversion("response_txn", rpc.TxnResponse, fill_txn_response),
 }
-"""By type of response: its field in a transaction's response, its message, and the function that sets the fields."""

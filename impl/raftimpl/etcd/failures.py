@@ -8,7 +8,7 @@ import structlog
 
 logger = structlog.get_logger()
 
-WARNING_INTERVAL = 1.0
+WARNING_INTERVAL_S = 1.0
 """Minimum time in seconds between two warnings of one kind."""
 
 
@@ -29,11 +29,12 @@ class RateLimitedWarning:
     def __init__(self, event: str) -> None:
         self._event = event
         self._due = 0.0
-        self._untold = 0
+        self._suppressed = 0
 
     def __call__(self, **fields: Any) -> None:
         if monotonic() < self._due:
-            self._untold += 1
+            self._suppressed += 1
             return
-        logger.warning(self._event, **fields, untold=self._untold)
-        self._due, self._untold = monotonic() + WARNING_INTERVAL, 0
+        logger.warning(self._event, **fields, untold=self._suppressed)
+        self._due = monotonic() + WARNING_INTERVAL_S
+        self._suppressed = 0

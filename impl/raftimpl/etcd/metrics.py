@@ -15,10 +15,24 @@ from raftimpl.etcd.wire.connections import Connections
 METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 
 CODE_NAMES = (
-    "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound", "AlreadyExists", "PermissionDenied",
-    "ResourceExhausted", "FailedPrecondition", "Aborted", "OutOfRange", "Unimplemented", "Internal", "Unavailable",
-    "DataLoss", "Unauthenticated",
-)  # fmt: skip
+    "OK",
+    "Canceled",
+    "Unknown",
+    "InvalidArgument",
+    "DeadlineExceeded",
+    "NotFound",
+    "AlreadyExists",
+    "PermissionDenied",
+    "ResourceExhausted",
+    "FailedPrecondition",
+    "Aborted",
+    "OutOfRange",
+    "Unimplemented",
+    "Internal",
+    "Unavailable",
+    "DataLoss",
+    "Unauthenticated",
+)
 """gRPC's codes by number, as etcd names them in its metrics."""
 
 
@@ -33,8 +47,11 @@ class Metrics(Collector):
         self._process = ProcessCollector(registry=None)
 
     def collect(self) -> Iterator[Metric]:
-        backend, counts, store = self._backend, self._backend.measurements(), self._backend.store
-        leader, connections = backend.leader, self._connections
+        backend = self._backend
+        counts = self._backend.measurements()
+        store = self._backend.store
+        leader = backend.leader
+        connections = self._connections
         slow_watches = sum(stream.slow_watch_count for stream in self._streams)
         for name, text, value in (
             ("etcd_server_has_leader", "Whether a leader is known.", int(leader != 0)),
@@ -57,9 +74,12 @@ class Metrics(Collector):
         for name, text, value in (
             ("etcd_server_leader_changes_seen", "How often the leader changed.", counts.leader_changes),
             ("etcd_server_proposals_failed", "Proposals without an answer.", counts.proposals_failed),
-            ("raftproof_client_connections_refused", "Connections that were refused because there were too many.",
-             connections.refused),
-        ):  # fmt: skip
+            (
+                "raftproof_client_connections_refused",
+                "Connections that were refused because there were too many.",
+                connections.refused,
+            ),
+        ):
             yield CounterMetricFamily(name, text, value)
         yield from counts.fsyncs.collect()
         versions = GaugeMetricFamily("etcd_server_version", "Which version this is.", labels=["server_version"])

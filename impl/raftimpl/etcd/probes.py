@@ -9,7 +9,7 @@ from google.protobuf.wrappers_pb2 import Int32Value, StringValue
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.service import CallKind, Method
-from raftimpl.etcd.wire.http_server import Request, Response, plain
+from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import written
 from raftimpl.store.errors import Code, RequestError
 
@@ -23,17 +23,19 @@ CHECKS = {
 CHECKS |= {f"{path}/{check}": [check] for path, checks in CHECKS.items() for check in checks}
 PROBES = ("/health", *CHECKS)
 
-SERVING, SERVICE_UNKNOWN = 1, 3
+# Values of grpc.health.v1.HealthCheckResponse.ServingStatus
+SERVING = 1
+SERVICE_UNKNOWN = 3
 
 
-async def probe(backend: Backend, request: Request) -> Response:
+async def probe(backend: Backend, request: HttpRequest) -> HttpResponse:
     """Answer a request for one of PROBES."""
     query = parse_qs(request.query, keep_blank_values=True)
     excluded = query.get("exclude", [])
     if request.path == "/health":
         reason = await unhealthy_reason(backend, "NOSPACE" in excluded, query.get("serializable") == ["true"])
         body = written({"health": "false" if reason else "true", "reason": reason})
-        return plain(HTTPStatus.SERVICE_UNAVAILABLE, body) if reason else Response(HTTPStatus.OK, body.encode())
+        return plain(HTTPStatus.SERVICE_UNAVAILABLE, body) if reason else HttpResponse(HTTPStatus.OK, body.encode())
     failures = {check: await failure_of(backend, check) for check in CHECKS[request.path] if check not in excluded}
     lines = "".join(f"[-]{check} failed: {why}\n" if why else f"[+]{check} ok\n" for check, why in failures.items())
     if any(failures.values()):

@@ -45,7 +45,7 @@ class CallKind(enum.Enum):
 
     UNARY = "unary"
     SERVER_STREAM = "server_stream"
-    BOTH_STREAM = "bidi_stream"
+    BIDI_STREAM = "bidi_stream"
 
 
 @dataclass
@@ -80,11 +80,15 @@ class Method:
 
 
 def methods_of(service: object, messages: ModuleType = rpc) -> list[Method]:
-    """Return the methods of a service in a .proto file. Its class has handlers of their names in snake case."""
+    """Return the methods of a service in a .proto file.
+
+    The service's class has a handler for each, with the name in snake case and without the prefix Lease. Looking them
+    up by name makes a missing handler an error at the start of the server.
+    """
     described = messages.DESCRIPTOR.services_by_name[type(service).__name__]
     methods = []
     for method in described.methods:
-        kind = CallKind.BOTH_STREAM if method.client_streaming else CallKind.SERVER_STREAM
+        kind = CallKind.BIDI_STREAM if method.client_streaming else CallKind.SERVER_STREAM
         handler = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", method.name.removeprefix("Lease")).lower()
         methods.append(
             Method(
@@ -131,9 +135,9 @@ async def one_by_one(items: Iterable[Item]) -> AsyncIterator[Item]:
 
 
 LEADER_TIMEOUT_S = 3.0
-"""Time without a leader before these streams end: three election timeouts, as in etcd."""
+"""Time without a leader after which streams that require one end: three election timeouts, as in etcd."""
 
-CHECKS = 3
+LEADER_CHECKS = 3
 """Number of checks in that time."""
 
 
@@ -154,8 +158,8 @@ class Leadership:
 
     async def lost(self) -> None:
         missing = 0
-        while missing < CHECKS:
-            await asyncio.sleep(LEADER_TIMEOUT_S / CHECKS)
+        while missing < LEADER_CHECKS:
+            await asyncio.sleep(LEADER_TIMEOUT_S / LEADER_CHECKS)
             missing = 0 if self.present else missing + 1
 
     async def guard(self, items: AsyncGenerator[Item, None]) -> AsyncGenerator[Item, None]:

@@ -14,10 +14,11 @@ from typing import NamedTuple, Protocol
 
 from raftimpl.http2.frames import ConnectionFailure, ErrorCode
 
-KIB, MIB = 2**10, 2**20
+KIB = 2**10
+MIB = 2**20
 
 
-class Budget(enum.StrEnum):
+class BudgetName(enum.StrEnum):
     """Budgets that a client can exceed, by their names in /metrics and in GOAWAY frames."""
 
     CONTROL_FRAMES = "control_frames"
@@ -32,7 +33,7 @@ class Budget(enum.StrEnum):
 class BudgetExceededError(ConnectionFailure):
     """The client has exceeded a budget; the connection ends."""
 
-    def __init__(self, budget: Budget, limit: str) -> None:
+    def __init__(self, budget: BudgetName, limit: str) -> None:
         super().__init__(ErrorCode.ENHANCE_YOUR_CALM, f"{budget}: more than {limit}")
         self.budget = budget
 
@@ -101,19 +102,19 @@ CLOSE_TIMEOUT_S = 5.0
 class Rate(NamedTuple):
     """A rate limit: `burst` events at once, then `per_second` and `per_response` more."""
 
-    budget: Budget
+    budget: BudgetName
     burst: int
     per_second: int
     per_response: int
 
 
-CONTROL_FRAMES = Rate(Budget.CONTROL_FRAMES, burst=10_000, per_second=100, per_response=10)
+CONTROL_FRAMES = Rate(BudgetName.CONTROL_FRAMES, burst=10_000, per_second=100, per_response=10)
 """Frames without a request: pings, settings, priorities, resets, window updates, empty and unknown frames.
 
 Clients send a few for each DATA frame that they receive: two window updates, and a ping that measures bandwidth.
 """
 
-ABANDONED_CALLS = Rate(Budget.ABANDONED_CALLS, burst=1_000, per_second=100, per_response=1)
+ABANDONED_CALLS = Rate(BudgetName.ABANDONED_CALLS, burst=1_000, per_second=100, per_response=1)
 """Calls that end before their response: reset by the client, or by the server because of a client error."""
 
 TURN_FRAMES = 100
@@ -152,10 +153,12 @@ class TokenBucket:
     def take(self, responses: int, tokens: int = 1) -> None:
         """Take tokens; `responses` is the number sent so far. Raises BudgetExceededError."""
         if self._tokens < tokens:
-            rate, now = self._rate, monotonic()
+            rate = self._rate
+            now = monotonic()
             earned = (now - self._refilled_at) * rate.per_second + (responses - self._responses) * rate.per_response
             self._tokens = min(rate.burst, self._tokens + int(earned))
-            self._refilled_at, self._responses = now, responses
+            self._refilled_at = now
+            self._responses = responses
             if self._tokens < tokens:
                 raise BudgetExceededError(rate.budget, f"{rate.burst}, and {rate.per_second} a second")
         self._tokens -= tokens
@@ -224,7 +227,7 @@ class SharedBudgets:
     def __init__(self, connections: Callable[[], Collection[LimitedConnection]]) -> None:
         self.request_bytes = 0
         self.response_bytes = 0
-        self.exceeded = Counter(dict.fromkeys(Budget, 0))
+        self.exceeded = Counter(dict.fromkeys(BudgetName, 0))
         self.max_body_bytes = MAX_BODY_BYTES
         self.turns = Turns()
         self._connections = connections
@@ -237,7 +240,7 @@ class SharedBudgets:
         if self.request_bytes > MAX_REQUEST_BYTES:
             largest = max(self._connections(), key=lambda connection: connection.request_bytes)
             limit = f"{MAX_REQUEST_BYTES // MIB} MiB, and this connection holds most"
-            largest.shut_down(BudgetExceededError(Budget.ALL_REQUEST_BYTES, limit))
+            largest.shut_down(BudgetExceededError(BudgetName.ALL_REQUEST_BYTES, limit))
 
     def count_responses(self, more: int) -> None:
         self.response_bytes += more
@@ -276,6 +279,6 @@ class SharedBudgets:
         stalled = [each for each in before if each in still_open and each.bytes_read() == before[each]]
         for connection in sorted(stalled, key=lambda each: each.response_bytes, reverse=True):
             if self.response_bytes > MAX_RESPONSE_BYTES or self._reserving.locked():
-                connection.shut_down(BudgetExceededError(Budget.ALL_RESPONSE_BYTES, limit))
+                connection.shut_down(BudgetExceededError(BudgetName.ALL_RESPONSE_BYTES, limit))
         if self.response_bytes > MAX_RESPONSE_BYTES:
             self._watch_stalled()

@@ -19,7 +19,10 @@ FRAME_BYTES = 16384
 """Maximum size of a received frame: the default of HTTP/2."""
 
 DEFAULT_WINDOW = 65535
-GREATEST_WINDOW = 2**31 - 1
+MAX_WINDOW = 2**31 - 1
+
+WITHOUT_RESERVED_BIT = 0x7FFF_FFFF
+"""The mask of a stream id or a window increment: they have 31 bits, after one that is no part of the number."""
 
 DATA = 0
 HEADERS = 1
@@ -94,13 +97,19 @@ def go_away(last_stream: int, code: ErrorCode, reason: str = "") -> bytes:
     return frame(GOAWAY, 0, 0, last_stream.to_bytes(4, "big") + code.to_bytes(4, "big") + reason.encode())
 
 
+def uint31(encoded: bytes) -> int:
+    return int.from_bytes(encoded, "big") & WITHOUT_RESERVED_BIT
+
+
 def unpadded(flags: int, payload: bytes) -> bytes:
     """Return the payload without padding and priority. Raises ConnectionFailure."""
-    start, end = 0, len(payload)
+    start = 0
+    end = len(payload)
     if flags & PADDED:
         if not payload:
             raise ConnectionFailure(ErrorCode.FRAME_SIZE_ERROR, "the length of the padding is missing")
-        start, end = 1, end - payload[0]
+        start = 1
+        end -= payload[0]
     if flags & WITH_PRIORITY:
         start += 5
     if start > end:
@@ -110,7 +119,7 @@ def unpadded(flags: int, payload: bytes) -> bytes:
 
 LIMITS: dict[int, tuple[int, int, ErrorCode]] = {
     Setting.ENABLE_PUSH: (0, 1, ErrorCode.PROTOCOL_ERROR),
-    Setting.INITIAL_WINDOW_SIZE: (0, GREATEST_WINDOW, ErrorCode.FLOW_CONTROL_ERROR),
+    Setting.INITIAL_WINDOW_SIZE: (0, MAX_WINDOW, ErrorCode.FLOW_CONTROL_ERROR),
     Setting.MAX_FRAME_SIZE: (FRAME_BYTES, 2**24 - 1, ErrorCode.PROTOCOL_ERROR),
 }
 """The minimum and maximum of each setting, and the error code for other values."""

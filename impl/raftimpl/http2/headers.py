@@ -12,13 +12,13 @@ from hpack.hpack import encode_integer
 from hpack.huffman_table import decode_huffman
 from hpack.table import HeaderTable
 
-from raftimpl.http2.budgets import HEADER_FIELD_BYTES, MAX_HEADER_BYTES, Budget, BudgetExceededError
+from raftimpl.http2.budgets import HEADER_FIELD_BYTES, MAX_HEADER_BYTES, BudgetExceededError, BudgetName
 from raftimpl.http2.frames import ConnectionFailure, ErrorCode
 
 Header = tuple[bytes, bytes]
 Headers = Mapping[bytes, bytes]
 
-LONGEST_INTEGER = 5
+MAX_CONTINUATION_BYTES = 5
 """Maximum number of continuation bytes of an integer; no valid length or index needs more."""
 
 MAX_REMEMBERED_BYTES = 256
@@ -46,20 +46,25 @@ class HeaderDecoder:
             return self._last_headers
         headers: list[Header] = []
         changes_table = False
-        total, position, end = 0, 0, len(block)
+        total = 0
+        position = 0
+        end = len(block)
         while position < end:
             byte = block[position]
-            if byte >= 0x80:
-                index, position = (byte & 0x7F, position + 1) if byte < 0xFF else self._integer(block, position, 0x7F)
+            if 0x80 <= byte < 0xFF:  # an index into the table, in one byte (section 6.1)
+                header = self._entry(byte & 0x7F)
+                position += 1
+            elif byte == 0xFF:  # a longer index
+                index, position = self._integer(block, position, 0x7F)
                 header = self._entry(index)
-            elif byte & 0xE0 == 0x20:
+            elif (byte & 0xE0) == 0x20:  # a new size of the table (section 6.3)
                 size, position = self._integer(block, position, 0x1F)
                 if size > HeaderTable.DEFAULT_SIZE or headers:
                     raise HeaderError("invalid table size update: too large, or after a header")
                 self._table.maxsize = size
                 changes_table = True
                 continue
-            else:
+            else:  # a literal, which the table may keep (section 6.2)
                 is_kept = byte >= 0x40
                 header, position = self._literal(block, position, 0x3F if is_kept else 0x0F)
                 if is_kept:
@@ -68,10 +73,11 @@ class HeaderDecoder:
             headers.append(header)
             total += len(header[0]) + len(header[1]) + HEADER_FIELD_BYTES
             if total > MAX_HEADER_BYTES:
-                raise BudgetExceededError(Budget.HEADERS, f"{MAX_HEADER_BYTES} bytes")
+                raise BudgetExceededError(BudgetName.HEADERS, f"{MAX_HEADER_BYTES} bytes")
         result = tuple(headers)
         is_remembered = not changes_table and end <= MAX_REMEMBERED_BYTES
-        self._last_block, self._last_headers = (block, result) if is_remembered else (b"", ())
+        self._last_block = block if is_remembered else b""
+        self._last_headers = result if is_remembered else ()
         return result
 
     def _entry(self, index: int) -> Header:
@@ -110,7 +116,7 @@ class HeaderDecoder:
         position += 1
         if value < mask:
             return value, position
-        for shift in range(0, 7 * LONGEST_INTEGER, 7):
+        for shift in range(0, 7 * MAX_CONTINUATION_BYTES, 7):
             if position >= len(block):
                 raise HeaderError("the header block ends within an integer")
             byte = block[position]

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from raftimpl.http2 import budgets
 from raftimpl.http2 import frames as h2
-from raftimpl.http2.budgets import Budget, BudgetExceededError, SharedBudgets, TokenBucket
+from raftimpl.http2.budgets import BudgetExceededError, BudgetName, SharedBudgets, TokenBucket
 from raftimpl.http2.frames import ConnectionFailure, ErrorCode, Setting
 from raftimpl.http2.headers import HeaderDecoder, Headers, request_fields
 
@@ -43,11 +43,13 @@ class Stream:
     is_answering: bool = False
     request_bytes: int = 0
     pending: deque[memoryview | bytes] = field(default_factory=deque)
-    """Data to send, and the trailers that end the stream; empty trailers are not sent."""
+    """Data to send (`memoryview`), and the trailers that end the stream (`bytes`); empty trailers are not sent."""
 
     def answer(self, head: bytes, data: bytes, trailers: bytes) -> None:
         """Send a whole response and end the stream."""
-        connection, id, size = self.connection, self.id, len(data)
+        connection = self.connection
+        id = self.id
+        size = len(data)
         if size <= min(self.window, connection.window, connection.frame_bytes) and not connection.is_paused:
             connection.window -= size
             connection.write(
@@ -120,7 +122,15 @@ class DataSent(NamedTuple):
     stream: Stream
 
 
-Event = RequestReceived | DataReceived | StreamReset | DataSent
+Http2Event = RequestReceived | DataReceived | StreamReset | DataSent
+
+
+class PartialHeaders(NamedTuple):
+    """A header block that CONTINUATION frames must complete. `flags` are those of its HEADERS frame."""
+
+    flags: int
+    stream_id: int
+    block: bytearray
 
 
 class Http2Protocol:
@@ -130,15 +140,19 @@ class Http2Protocol:
         self.write = write
         self.shared = shared
         self.streams: dict[int, Stream] = {}
-        self.window = self._initial_window = h2.DEFAULT_WINDOW
+        self.window = h2.DEFAULT_WINDOW
+        """The number of bytes that the server may still send, on all streams together."""
+        self._initial_window = h2.DEFAULT_WINDOW
         self.frame_bytes = h2.FRAME_BYTES
         self.is_paused = False
         """Set by the user while the client does not read: data then waits."""
         self.is_going_away = False
         self.is_full = False
         """Whether the client must read half of the pending responses before the server produces more."""
-        self.request_bytes = self.response_bytes = 0
+        self.request_bytes = 0
+        self.response_bytes = 0
         self.frames_left = 0
+        """The work that this connection may still do in its turn, counted in frames."""
         self._control_frames = TokenBucket(budgets.CONTROL_FRAMES)
         self._abandoned_calls = TokenBucket(budgets.ABANDONED_CALLS)
         self._responses = 0
@@ -147,7 +161,7 @@ class Http2Protocol:
         self._received = b""
         self._position = 0
         self._buffered_bytes = 0
-        self._block: tuple[int, int, bytearray] | None = None
+        self._partial_headers: PartialHeaders | None = None
         self._last_stream = 0
         self._ready: OrderedDict[Stream, None] = OrderedDict()
         self._unacknowledged = 0
@@ -159,13 +173,14 @@ class Http2Protocol:
 
     def receive(self, data: bytes) -> None:
         rest = self._received[self._position :]
-        self._received, self._position = rest + data if rest else data, 0
+        self._received = rest + data if rest else data
+        self._position = 0
 
     @property
     def unread_bytes(self) -> int:
         return len(self._received) - self._position
 
-    def events(self) -> Iterator[Event]:
+    def events(self) -> Iterator[Http2Event]:
         """Process received bytes, and send data on streams whose windows have opened.
 
         Stops when `frames_left` is used up, so that other connections get their turn. Raises ConnectionFailure if the
@@ -177,7 +192,8 @@ class Http2Protocol:
                 return
             if not self._received.startswith(h2.PREFACE):
                 raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, "expected the connection preface of HTTP/2")
-            self._position, self._has_preface = len(h2.PREFACE), True
+            self._position = len(h2.PREFACE)
+            self._has_preface = True
         yield from self._process_frames()
         if self._unacknowledged_settings:
             self._apply_settings()
@@ -190,27 +206,30 @@ class Http2Protocol:
                 yield DataSent(stream)
         self._count_buffered()
 
-    def _process_frames(self) -> Iterator[Event]:
-        received, position = self._received, self._position
-        unpack, end = h2.HEAD.unpack_from, len(received)
+    def _process_frames(self) -> Iterator[Http2Event]:
+        received = self._received
+        position = self._position
+        unpack = h2.HEAD.unpack_from
+        end = len(received)
         while position + h2.HEAD_BYTES <= end and self.frames_left > 0:
             high, low, kind, flags, id = unpack(received, position)
-            size = high << 16 | low
+            size = (high << 16) | low
             if size > h2.FRAME_BYTES or size != FIXED_SIZES.get(kind, size):
                 raise ConnectionFailure(ErrorCode.FRAME_SIZE_ERROR, f"invalid size {size} for a frame of type {kind}")
             start = position + h2.HEAD_BYTES
             if start + size > end:
                 break
-            self._position = position = start + size
+            position = start + size
+            self._position = position
             self._has_new_frame = True
             self.frames_left -= 1
-            if kind > h2.HEADERS or not size:
+            if kind > h2.HEADERS or not size:  # a control frame: neither DATA nor HEADERS, or empty
                 self._control_frames.take(self._responses)
                 self.frames_left -= budgets.CONTROL_FRAME_FRAMES
-            if self._block is not None and kind != h2.CONTINUATION:
+            if self._partial_headers is not None and kind != h2.CONTINUATION:
                 raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, "expected a CONTINUATION frame")
             if kind in HANDLERS:
-                id &= h2.GREATEST_WINDOW
+                id &= h2.WITHOUT_RESERVED_BIT
                 if (id == 0) is not (kind in ABOUT_THE_CONNECTION) and kind != h2.WINDOW_UPDATE:
                     raise ConnectionFailure(
                         ErrorCode.PROTOCOL_ERROR, f"frames of type {kind} are invalid on stream {id}"
@@ -228,13 +247,13 @@ class Http2Protocol:
         self._incomplete = {
             id for id, stream in self.streams.items() if stream.has_deadline and not stream.is_client_done
         }
-        if self._block is not None or (self.unread_bytes and not self._has_new_frame):
+        if self._partial_headers is not None or (self.unread_bytes and not self._has_new_frame):
             self._incomplete.add(PARTIAL_FRAME)
         self._has_new_frame = False
         for part in sorted(before & self._incomplete):
             if part == PARTIAL_FRAME:
-                raise BudgetExceededError(Budget.REQUEST_TIME, f"{budgets.REQUEST_TIMEOUT_S:g} s")
-            self.shared.exceeded[Budget.REQUEST_TIME] += 1
+                raise BudgetExceededError(BudgetName.REQUEST_TIME, f"{budgets.REQUEST_TIMEOUT_S:g} s")
+            self.shared.exceeded[BudgetName.REQUEST_TIME] += 1
             yield self._fail(self.streams[part], ErrorCode.ENHANCE_YOUR_CALM)
 
     def go_away(self, code: ErrorCode = ErrorCode.NO_ERROR, reason: str = "") -> None:
@@ -244,7 +263,9 @@ class Http2Protocol:
 
     def end(self) -> Iterator[StreamReset]:
         """Drop all input and all streams, as the connection has ended."""
-        self._received, self._position, self._block = b"", 0, None
+        self._received = b""
+        self._position = 0
+        self._partial_headers = None
         self._count_buffered()
         for stream in list(self.streams.values()):
             self.remove(stream)
@@ -259,7 +280,8 @@ class Http2Protocol:
 
     def _count_buffered(self) -> None:
         """Count the bytes of incomplete frames and headers in memory."""
-        more = self.unread_bytes + (len(self._block[2]) if self._block is not None else 0) - self._buffered_bytes
+        header_bytes = 0 if self._partial_headers is None else len(self._partial_headers.block)
+        more = self.unread_bytes + header_bytes - self._buffered_bytes
         self._buffered_bytes += more
         self.request_bytes += more
         self.shared.request_bytes += more
@@ -274,7 +296,7 @@ class Http2Protocol:
 
     # Frames
 
-    def _on_data(self, flags: int, id: int, payload: bytes) -> Event | None:
+    def _on_data(self, flags: int, id: int, payload: bytes) -> Http2Event | None:
         size = len(payload)
         # The connection's window is widened when half of it is used, so it never closes. Unread data of a stream counts
         # only for the window of that stream: otherwise, incomplete requests could block each other.
@@ -292,7 +314,7 @@ class Http2Protocol:
             return self._fail(stream, ErrorCode.FLOW_CONTROL_ERROR)
         self.count_request(stream, size)
         if self.request_bytes > budgets.MAX_REQUEST_BYTES_PER_CONNECTION:
-            self.shared.exceeded[Budget.REQUEST_BYTES] += 1
+            self.shared.exceeded[BudgetName.REQUEST_BYTES] += 1
             return self._fail(stream, ErrorCode.REFUSED_STREAM)  # the client may retry: the call has had no effect
         if flags & h2.PADDED:
             payload = h2.unpadded(flags, payload)
@@ -304,30 +326,31 @@ class Http2Protocol:
         if id > self._last_stream:
             raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, f"stream {id} is not open yet")
 
-    def _on_headers(self, flags: int, id: int, payload: bytes) -> Event | None:
+    def _on_headers(self, flags: int, id: int, payload: bytes) -> Http2Event | None:
         if flags & (h2.PADDED | h2.WITH_PRIORITY):
-            depends_on = payload[bool(flags & h2.PADDED) :][:4]
-            if flags & h2.WITH_PRIORITY and int.from_bytes(depends_on, "big") & h2.GREATEST_WINDOW == id:
+            start = 1 if flags & h2.PADDED else 0  # after the length of the padding
+            if flags & h2.WITH_PRIORITY and h2.uint31(payload[start : start + 4]) == id:
                 raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, f"stream {id} depends on itself")
             payload = h2.unpadded(flags, payload)
         if flags & h2.END_HEADERS:
             return self._take_headers(flags, id, payload)
-        self._block = (flags, id, bytearray(payload))
+        self._partial_headers = PartialHeaders(flags, id, bytearray(payload))
         return None
 
-    def _on_continuation(self, flags: int, id: int, payload: bytes) -> Event | None:
-        if self._block is None or self._block[1] != id or not payload:
+    def _on_continuation(self, flags: int, id: int, payload: bytes) -> Http2Event | None:
+        if self._partial_headers is None or self._partial_headers.stream_id != id or not payload:
             raise ConnectionFailure(ErrorCode.PROTOCOL_ERROR, "unexpected or empty CONTINUATION frame")
-        begun, _, block = self._block
+        first_flags = self._partial_headers.flags
+        block = self._partial_headers.block
         block += payload
         if len(block) > budgets.MAX_HEADER_BYTES:
-            raise BudgetExceededError(Budget.HEADERS, f"{budgets.MAX_HEADER_BYTES} bytes")
+            raise BudgetExceededError(BudgetName.HEADERS, f"{budgets.MAX_HEADER_BYTES} bytes")
         if not flags & h2.END_HEADERS:
             return None
-        self._block = None
-        return self._take_headers(begun, id, bytes(block))
+        self._partial_headers = None
+        return self._take_headers(first_flags, id, bytes(block))
 
-    def _take_headers(self, flags: int, id: int, block: bytes) -> Event | None:
+    def _take_headers(self, flags: int, id: int, block: bytes) -> Http2Event | None:
         headers = self._decoder.decode(block)
         self.frames_left -= budgets.CALL_FRAMES
         stream = self.streams.get(id)
@@ -348,12 +371,13 @@ class Http2Protocol:
             self._abandoned_calls.take(self._responses)
             self.write(h2.reset(id, ErrorCode.REFUSED_STREAM if is_refused else ErrorCode.PROTOCOL_ERROR))
             return None
-        self.streams[id] = stream = Stream(self, id, self._initial_window, budgets.STREAM_WINDOW_BYTES)
+        stream = Stream(self, id, self._initial_window, budgets.STREAM_WINDOW_BYTES)
+        self.streams[id] = stream
         self.count_request(stream, budgets.STREAM_BYTES + len(block))
         stream.is_client_done = is_complete
         return RequestReceived(stream, fields, is_complete)
 
-    def _on_reset(self, _: int, id: int, payload: bytes) -> Event | None:
+    def _on_reset(self, _: int, id: int, payload: bytes) -> Http2Event | None:
         self._require_begun(id)
         stream = self.streams.get(id)
         return None if stream is None else self._abandon(stream)
@@ -371,15 +395,15 @@ class Http2Protocol:
         return self._abandon(stream)
 
     def _on_priority(self, _: int, id: int, payload: bytes) -> None:
-        if int.from_bytes(payload[:4], "big") & h2.GREATEST_WINDOW == id:
+        if h2.uint31(payload[:4]) == id:
             self.write(h2.reset(id, ErrorCode.PROTOCOL_ERROR))
 
     def _on_settings(self, flags: int, _: int, payload: bytes) -> None:
-        if len(payload) % 6 or (flags & h2.ACK and payload):
+        if len(payload) % h2.SETTING.size or (flags & h2.ACK and payload):
             raise ConnectionFailure(ErrorCode.FRAME_SIZE_ERROR, "invalid size of a SETTINGS frame")
         if not flags & h2.ACK:
             self._unacknowledged_settings += 1
-            self.frames_left -= len(payload) // 60
+            self.frames_left -= len(payload) // (10 * h2.SETTING.size)  # ten settings count as a frame
             self._new_settings.update(h2.client_settings(payload))
 
     def _apply_settings(self) -> None:
@@ -393,9 +417,9 @@ class Http2Protocol:
             self._initial_window += more
             for stream in self.streams.values():
                 stream.window += more
-                if stream.window > h2.GREATEST_WINDOW:
+                if stream.window > h2.MAX_WINDOW:
                     raise ConnectionFailure(
-                        ErrorCode.FLOW_CONTROL_ERROR, f"the window of stream {stream.id} exceeds {h2.GREATEST_WINDOW}"
+                        ErrorCode.FLOW_CONTROL_ERROR, f"the window of stream {stream.id} exceeds {h2.MAX_WINDOW}"
                     )
                 if stream.pending:
                     self._ready[stream] = None
@@ -406,17 +430,17 @@ class Http2Protocol:
         if not flags & h2.ACK:
             self.write(h2.frame(h2.PING, h2.ACK, 0, payload))
 
-    def _on_window_update(self, _: int, id: int, payload: bytes) -> Event | None:
+    def _on_window_update(self, _: int, id: int, payload: bytes) -> Http2Event | None:
         self._require_begun(id)
-        more = int.from_bytes(payload, "big") & h2.GREATEST_WINDOW
+        more = int.from_bytes(payload, "big") & h2.WITHOUT_RESERVED_BIT
         code = ErrorCode.FLOW_CONTROL_ERROR if more else ErrorCode.PROTOCOL_ERROR
         if id == 0:
             self.window += more
-            if more == 0 or self.window > h2.GREATEST_WINDOW:
+            if more == 0 or self.window > h2.MAX_WINDOW:
                 raise ConnectionFailure(code, f"invalid WINDOW_UPDATE of {more}, to {self.window}")
         elif (stream := self.streams.get(id)) is not None:
             stream.window += more
-            if more == 0 or stream.window > h2.GREATEST_WINDOW:
+            if more == 0 or stream.window > h2.MAX_WINDOW:
                 return self._fail(stream, code)
             if stream.pending:
                 self._ready[stream] = None
@@ -437,8 +461,10 @@ class Http2Protocol:
             first = pending[0]
             if isinstance(first, bytes):
                 pending.popleft()
-                kind, flags = (h2.HEADERS, h2.END_HEADERS | h2.END_STREAM) if first else (h2.DATA, h2.END_STREAM)
-                self.write(h2.frame(kind, flags, stream.id, first))
+                if first:
+                    self.write(h2.frame(h2.HEADERS, h2.END_HEADERS | h2.END_STREAM, stream.id, first))
+                else:
+                    self.write(h2.frame(h2.DATA, h2.END_STREAM, stream.id))
                 self.close(stream)
                 return
             size = min(len(first), stream.window, self.window, self.frame_bytes)
@@ -481,7 +507,7 @@ FIXED_SIZES = {h2.PRIORITY: 5, h2.RST_STREAM: 4, h2.PING: 8, h2.WINDOW_UPDATE: 4
 ABOUT_THE_CONNECTION = {h2.SETTINGS, h2.PING, h2.GOAWAY}
 """Frames that must be on stream 0. WINDOW_UPDATE may be, and all others must not be."""
 
-HANDLERS: dict[int, Callable[[Http2Protocol, int, int, bytes], Event | None]] = {
+HANDLERS: dict[int, Callable[[Http2Protocol, int, int, bytes], Http2Event | None]] = {
     h2.DATA: Http2Protocol._on_data,
     h2.HEADERS: Http2Protocol._on_headers,
     h2.PRIORITY: Http2Protocol._on_priority,

@@ -8,7 +8,7 @@ from raftimpl.http2 import budgets
 from raftimpl.http2.budgets import BudgetExceededError, SharedBudgets
 from raftimpl.http2.frames import ConnectionFailure
 from raftimpl.http2.headers import Headers
-from raftimpl.http2.protocol import DataReceived, DataSent, Event, Http2Protocol, RequestReceived, Stream
+from raftimpl.http2.protocol import DataReceived, DataSent, Http2Event, Http2Protocol, RequestReceived, Stream
 
 
 class StreamHandler:
@@ -31,7 +31,8 @@ class StreamHandler:
 
     def reset(self) -> None:
         """Cancel the task: the client has cancelled the request or disconnected."""
-        task, self.task = self.task, None  # a cancelled task keeps its traceback, and so this request
+        task = self.task
+        self.task = None  # a cancelled task keeps its traceback, and so this request
         if task is not None:
             task.cancel()
 
@@ -150,7 +151,7 @@ class Http2Connection(asyncio.Protocol):
         if self.protocol.frames_left <= 0 and not self._is_closed:
             self._wait_for_turn()
 
-    def _handle(self, events: Iterable[Event]) -> None:
+    def _handle(self, events: Iterable[Http2Event]) -> None:
         """Pass events to the handlers of their streams; shut down if the client has violated a limit."""
         try:
             for event in events:

@@ -22,7 +22,8 @@ HASH_BYTES = hashlib.sha256().digest_size
 FORMAT_END = 64
 """The name of the format is in the first record, before this offset."""
 
-BBOLT_MAGIC, BBOLT_MAGIC_OFFSET = bytes.fromhex("edda0ced"), 16
+BBOLT_MAGIC = bytes.fromhex("edda0ced")
+BBOLT_MAGIC_OFFSET = 16
 
 MAX_REVISION = 2**62
 
@@ -92,7 +93,8 @@ def with_later_revision(contents: Contents, increase: int) -> Contents:
             f"invalid --bump-revision {increase}: expected 1 to {MAX_REVISION - contents.revision}"
         )
     later = Contents(contents.revision + increase)
-    later.compact_revision, later.leases = later.revision, contents.leases
+    later.compact_revision = later.revision
+    later.leases = contents.leases
     for key in contents.keys:
         later.restore(contents.current[key])
     return later
@@ -113,6 +115,7 @@ def restore(
     """
     members_of(options)  # raises for invalid options
     machine = Machine()
-    machine.store, machine.applied_index = read_backup(file, skip_hash_check, bump_revision), RESTORED_INDEX
+    machine.store = read_backup(file, skip_hash_check, bump_revision)
+    machine.applied_index = RESTORED_INDEX
     members = restore_folder(data_dir_of(options), machine.to_snapshot(), partial(members_of, options), system)
     return machine.store, members

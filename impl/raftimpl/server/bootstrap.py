@@ -84,7 +84,8 @@ async def force_new_cluster(folder: Folder, own: Members) -> Members:
         )
     me = frozenset({own.number})
     machine = machine_from_disk(folder, log.last_index)
-    machine.applied_index = machine.last_change = log.last_index + 1
+    machine.applied_index = log.last_index + 1
+    machine.last_change = machine.applied_index
     machine.members = {own.number: replace(machine.members.get(own.number, own.me), name=own.me.name, is_learner=False)}
     name = await folder.save_snapshot(machine.applied_index, machine.to_snapshot())
 

@@ -3,6 +3,7 @@
 import asyncio
 from collections import deque
 from contextlib import suppress
+from typing import NamedTuple
 
 from raftimpl.core.types import Role
 from raftimpl.server.config.limits import Retention
@@ -10,7 +11,15 @@ from raftimpl.server.node.node import Node
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Compact
 
-MIN_INTERVAL_S, MAX_INTERVAL_S = 0.1, 300.0
+MIN_INTERVAL_S = 0.1
+MAX_INTERVAL_S = 300.0
+
+
+class Sample(NamedTuple):
+    """The store's revision at a time of the event loop's clock."""
+
+    time: float
+    revision: int
 
 
 async def compact_regularly(node: Node, retention: Retention) -> None:
@@ -21,12 +30,12 @@ async def compact_regularly(node: Node, retention: Retention) -> None:
     """
     loop = asyncio.get_running_loop()
     interval_s = max(MIN_INTERVAL_S, min(retention.seconds / 10 or MAX_INTERVAL_S, MAX_INTERVAL_S))
-    samples: deque[tuple[float, int]] = deque()
+    samples: deque[Sample] = deque()
     oldest = 0
     while any(retention):
-        samples.append((loop.time(), node.machine.store.revision))
-        while samples and samples[0][0] <= loop.time() - retention.seconds:
-            oldest = samples.popleft()[1] - retention.revisions
+        samples.append(Sample(loop.time(), node.machine.store.revision))
+        while samples and samples[0].time <= loop.time() - retention.seconds:
+            oldest = samples.popleft().revision - retention.revisions
         if node.state.role is Role.LEADER and oldest > max(1, node.machine.store.compact_revision):
             with suppress(RequestError):  # a client was faster, or there is no quorum: the next round tries again
                 await node.write(Compact(oldest))

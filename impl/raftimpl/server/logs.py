@@ -23,7 +23,11 @@ class Stderr:
         except (OSError, ValueError):
             return
 
-    debug = info = warning = error = msg
+    # structlog calls the method that has the name of the level.
+    debug = msg
+    info = msg
+    warning = msg
+    error = msg
 
 
 def configure(level: str, **fields: str) -> None:

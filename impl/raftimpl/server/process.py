@@ -49,7 +49,8 @@ GARBAGE_THRESHOLDS = (50_000, 20, 100)
 """Run the garbage collector rarely: there are few cycles, and it visits all keys and versions."""
 
 
-EXIT_UNUSABLE, EXIT_CONTRADICTION = 2, 70
+EXIT_UNUSABLE = 2
+EXIT_CONTRADICTION = 70
 
 
 class Build(NamedTuple):
@@ -133,7 +134,8 @@ async def started(
     Raises RaftError if it cannot start; and at the end, if an error has stopped it.
     """
     members = configuration.members
-    if is_new := is_new_folder(configuration.data_dir, system):
+    is_new = is_new_folder(configuration.data_dir, system)
+    if is_new:
         members = await bootstrap.first_identity(configuration)
     elif configuration.options.force_new_cluster:
         with closing(build.folder.create_or_open(configuration.data_dir, members, system)) as folder:
@@ -141,13 +143,7 @@ async def started(
     configuration = configuration._replace(members=members)
     async with AsyncExitStack() as stack:
         folder = stack.enter_context(closing(build.folder.create_or_open(configuration.data_dir, members, system)))
-        if is_new:
-            logger.info("created the data folder", folder=str(configuration.data_dir))
-        else:
-            log = folder.durable.log
-            logger.info("loaded the data folder", last_term=log.last_term, last_index=log.last_index)
-        if folder.repaired:
-            logger.warning("truncated an incomplete write at the end of the log", repaired=folder.repaired)
+        log_opened(folder, configuration.data_dir, is_new)
         files = configuration.peer_tls
         client_urls = tuple(map(str, configuration.client_urls))
         dialer = Dialer(members, folder.publish_epochs, client_urls, tls.client_context(files), system.random)
@@ -176,6 +172,16 @@ async def started(
             stack.callback(asyncio.create_task(work).cancel)
         yield Server(configuration, node, backend, running)
     await running
+
+
+def log_opened(folder: Folder, path: Path, is_new: bool) -> None:
+    if is_new:
+        logger.info("created the data folder", folder=str(path))
+    else:
+        log = folder.durable.log
+        logger.info("loaded the data folder", last_term=log.last_term, last_index=log.last_index)
+    if folder.repaired:
+        logger.warning("truncated an incomplete write at the end of the log", repaired=folder.repaired)
 
 
 async def recover_commit_index(node: Node) -> None:
@@ -247,7 +253,8 @@ def recorder_for(configuration: ServerConfiguration) -> Recorder | None:
 
 def stop_on_signals() -> asyncio.Event:
     """Return an event that SIGTERM or SIGINT sets. A second signal ends the process at once."""
-    loop, stopping = asyncio.get_running_loop(), asyncio.Event()
+    loop = asyncio.get_running_loop()
+    stopping = asyncio.Event()
 
     def stop(number: int) -> None:
         logger.info("stopping", signal=signal.Signals(number).name)
@@ -275,12 +282,15 @@ async def transfer_leadership(node: Node) -> None:
 async def log_status(node: Node) -> None:
     """Log the status when the leader changes, and once a minute."""
     loop = asyncio.get_running_loop()
-    logged, due = None, loop.time() + STATUS_INTERVAL_S
+    logged = None
+    due = loop.time() + STATUS_INTERVAL_S
     while True:
         state = node.state
-        if (state.role, state.leader_id, state.current_term) != logged or loop.time() >= due:
+        status = (state.role, state.leader_id, state.current_term)
+        if status != logged or loop.time() >= due:
             leader = node.roster.members.get(-1 if state.leader_id is None else state.leader_id)
-            logged, due = (state.role, state.leader_id, state.current_term), loop.time() + STATUS_INTERVAL_S
+            logged = status
+            due = loop.time() + STATUS_INTERVAL_S
             logger.info(
                 "status",
                 role=state.role.value,

@@ -12,8 +12,9 @@ from raftimpl.store import errors
 from raftimpl.store.contents import VERSION_OVERHEAD_BYTES
 from raftimpl.store.requests import DeleteRange, LeaseGrant, Operation, Put, Range, Txn, Write
 
-MAX_OPERATIONS, MAX_NESTING = 16_384, 128
-"""Limits of a transaction. They are equal on all servers; --max-txn-ops only limits the requests to one of them."""
+# Limits of a transaction. They are equal on all servers; --max-txn-ops only limits the requests to one of them.
+MAX_OPERATIONS = 16_384
+MAX_NESTING = 128
 
 
 def check(request: Write | Range) -> None:
@@ -78,6 +79,7 @@ class Deletions:
     def __init__(self) -> None:
         self.ranges: list[tuple[bytes, bytes]] = []
         self._furthest: list[bytes] = []
+        """For each of the sorted ranges: the greatest end up to it, so that one binary search finds a key."""
 
     def add(self, ranges: Sequence[tuple[bytes, bytes]]) -> None:
         """Add ranges, as pairs of first key and `range_end`."""

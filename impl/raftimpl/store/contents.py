@@ -111,7 +111,9 @@ class Contents:
     def __init__(self, revision: int = FIRST_REVISION) -> None:
         self.revision = revision
         self.compact_revision = NEVER_COMPACTED
-        self.size = self.obsolete_size = 0
+        self.size = 0
+        self.obsolete_size = 0
+        """The part of `size` that the compact revision has replaced. It counts as free: see `set_compact_revision`."""
         self.current: dict[bytes, KeyValue] = {}
         self.keys: SortedList[bytes] = SortedList()
         self.deleted: SortedList[bytes] = SortedList()
@@ -237,7 +239,8 @@ class Contents:
             if before is None:
                 self.keys.add(key)
                 self.deleted.discard(key)
-        lease_before, lease_after = before.lease if before else 0, after.lease if after else 0
+        lease_before = before.lease if before else 0
+        lease_after = after.lease if after else 0
         if lease_before != lease_after:
             self.leases.move(key, lease_before, lease_after)
 
@@ -287,9 +290,13 @@ class Contents:
         """
         if not range_end:
             kv = self.at(key, revision)
-            return [kv] if kv and limit != 0 else [], int(kv is not None)
+            if kv is None:
+                return [], 0
+            return ([] if limit == 0 else [kv]), 1
         count = yield from self._count(key, range_end, revision)
-        wanted = None if count is None else count if limit is None else min(count, limit)
+        wanted = count  # without a count, all keys are visited to count them
+        if count is not None and limit is not None:
+            wanted = min(count, limit)
         kvs: list[KeyValue] = []
         seen = 0
         while wanted is None or len(kvs) < wanted:
@@ -301,7 +308,7 @@ class Contents:
             seen += len(found)
             key = part[-1] + b"\0"
             yield
-        return kvs, seen if count is None else count
+        return kvs, (seen if count is None else count)
 
     def _next_keys(self, key: bytes, range_end: bytes, revision: int, wanted: int) -> list[bytes]:
         """Return the next keys that may have existed at a revision.

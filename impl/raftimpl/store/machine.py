@@ -22,6 +22,13 @@ MAX_INCARNATION_INCREASE = 2**32
 must not use up the numbers."""
 
 
+BatchNumber = tuple[int, int]
+"""The incarnation and the sequence number of a batch; later batches are greater. A plain tuple, because every log entry
+makes one."""
+
+NO_BATCH: BatchNumber = (0, 0)
+
+
 class Batch(StoreMessage, frozen=True):
     """The content of a log entry: writes from clients of one server.
 
@@ -58,7 +65,8 @@ class Machine:
 
     def __init__(self) -> None:
         self.store = Store()
-        self.sessions: dict[int, tuple[int, int]] = {}
+        self.sessions: dict[int, BatchNumber] = {}
+        """The last applied batch of each server."""
         self.applied_index = 0
         self.members: dict[int, Member] = {}
         """The members that have changed since the cluster began, by number."""
@@ -102,8 +110,10 @@ class Machine:
             batch = decode_batch(command or b"")
         except MalformedInputError:
             return None
-        number, last = (batch.incarnation, batch.sequence), self.sessions.get(batch.origin)
-        if batch.incarnation > (last[0] if last else 0) + MAX_INCARNATION_INCREASE:
+        number = (batch.incarnation, batch.sequence)
+        last = self.sessions.get(batch.origin)
+        last_incarnation, _ = last or NO_BATCH
+        if batch.incarnation > last_incarnation + MAX_INCARNATION_INCREASE:
             return None
         if last and number <= last:
             return Applied(batch.origin, *number, (), is_repeated=True)

@@ -150,7 +150,8 @@ DELETIONS: dict[type, Callable[[Contents, Any], Steps[Any]]] = {
 
 def write(contents: Contents, request: api.Write, with_reads: bool = True) -> Steps[Any]:
     """Execute any write, and return its response. No other write may happen between the steps."""
-    if small := SMALL_WRITES.get(type(request)):
+    small = SMALL_WRITES.get(type(request))
+    if small:
         return small(contents, request)
     if isinstance(request, api.Txn):
         return (yield from run_transaction(contents, request, with_reads=with_reads))
@@ -224,7 +225,8 @@ def _sorted(request: api.Range, kvs: list[api.KeyValue]) -> Steps[list[api.KeyVa
     """
     if request.sort_target is api.SortTarget.KEY and request.sort_order is not api.SortOrder.DESCEND:
         return kvs
-    key, is_reverse = attrgetter(api.FIELDS[request.sort_target.name]), request.sort_order is api.SortOrder.DESCEND
+    key = attrgetter(api.FIELDS[request.sort_target.name])
+    is_reverse = request.sort_order is api.SortOrder.DESCEND
     in_order = yield from _merge_sort(kvs, key, is_reverse)
     most = min(request.limit, len(kvs)) + 1 if request.limit > 0 else None
     return (yield from _collected(islice(in_order, most)))
@@ -339,7 +341,8 @@ def _holds(contents: Contents, compare: api.Compare) -> bool:
     """
     expected = bytes if compare.target is api.CompareTarget.VALUE else int
     given = compare.value if isinstance(compare.value, expected) else expected()
-    holds, found = COMPARISONS[compare.result], attrgetter(api.FIELDS[compare.target.name])
+    holds = COMPARISONS[compare.result]
+    found = attrgetter(api.FIELDS[compare.target.name])
     kvs = contents.committed_range(compare.key, compare.range_end)
     first = next(kvs, None)
     if first is None:

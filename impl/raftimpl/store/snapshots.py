@@ -158,7 +158,8 @@ class StoreSnapshot:
             raise errors.compacted()
         if revision > self.revision:
             raise errors.future_revision()
-        result, end = 0, (revision or self.revision) + 1
+        result = 0
+        end = (revision or self.revision) + 1
         for piece in self._encoded(self._history[: max(0, end - self._header.first_revision)]):
             result = crc32(piece, result)
             yield
@@ -253,7 +254,8 @@ def _fill(contents: Contents, stream: Iterator[SnapshotRecord]) -> None:
 def _restore(contents: Contents, kv: KeyValue) -> None:
     if contents.history or (contents.keys and contents.keys[-1] >= kv.key):
         raise MalformedInputError(f"invalid snapshot: key {kv.key!r} is out of order")
-    created, changed = kv.create_revision, kv.mod_revision
+    created = kv.create_revision
+    changed = kv.mod_revision
     if not (FIRST_REVISION < created <= changed <= contents.revision and 1 <= kv.version <= changed - created + 1):
         raise MalformedInputError(
             f"invalid snapshot: key {kv.key!r} has version {kv.version}, created at revision {created} and changed at"

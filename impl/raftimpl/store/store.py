@@ -125,7 +125,8 @@ class Store:
         contents = self._contents
         keys = contents.leases[id].keys if id in contents.leases else set()
         changed = {event.kv.key for event in contents.uncommitted}
-        before = {key for key in changed if (kv := contents.at(key, contents.revision)) and kv.lease == id}
+        versions = (contents.at(key, contents.revision) for key in changed)
+        before = {kv.key for kv in versions if kv and kv.lease == id}
         return sorted((keys - changed) | before)
 
     def leases(self) -> Sequence[int]:

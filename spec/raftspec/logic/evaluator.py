@@ -94,7 +94,9 @@ class Evaluator:
         that the action's formulas mention.
         """
         for assignment in action.update:
-            function, where, value = assignment.function, assignment.where, assignment.value
+            function = assignment.function
+            where = assignment.where
+            value = assignment.value
             free = [argument for argument in assignment.arguments if action.is_everywhere(argument)]
             for chosen in product(*(self.universe.domain(variable.sort) for variable in free)):
                 bindings = {variable.name: one for variable, one in zip(free, chosen, strict=True)}

@@ -102,7 +102,8 @@ class Constant(Expression):
     value: bool | int
 
 
-TRUE, FALSE = Constant(True), Constant(False)
+TRUE = Constant(True)
+FALSE = Constant(False)
 
 
 class Kind(enum.Enum):
@@ -169,7 +170,8 @@ class Apply(Expression):
     is_after: bool = False
 
     def __post_init__(self) -> None:
-        name, wanted = self.function.name, self.function.arguments
+        name = self.function.name
+        wanted = self.function.arguments
         if len(wanted) != len(self.operands):
             raise SpecificationError(f"{name} takes {len(wanted)} arguments, not {len(self.operands)}")
         for position, (sort, argument) in enumerate(zip(wanted, self.operands, strict=True), 1):

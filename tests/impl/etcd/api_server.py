@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.wire.tls import ClientTls
+from raftimpl.etcd.wire.tls import TlsFiles
 from tests.impl.etcd.local_backend import LocalBackend
 
 RESPONSES = {
@@ -75,7 +75,7 @@ def http_request(port: int, method: str, path: str, body: str | bytes = b"") -> 
 
 
 @asynccontextmanager
-async def served(tls: ClientTls | None = None) -> AsyncIterator[Served]:
+async def served(tls: TlsFiles | None = None) -> AsyncIterator[Served]:
     """Run a server while the context lasts; no task may be left then."""
     before = asyncio.all_tasks()
     backend = LocalBackend()

@@ -210,8 +210,8 @@ class PoliteClient(Http2Connection):
     """Calls one method after the other, and requires success."""
 
     def __init__(self, port: int) -> None:
-        super().__init__(port, {h2.Setting.INITIAL_WINDOW_SIZE: h2.GREATEST_WINDOW})
-        self.send(h2.window_update(0, h2.GREATEST_WINDOW - h2.DEFAULT_WINDOW))
+        super().__init__(port, {h2.Setting.INITIAL_WINDOW_SIZE: h2.MAX_WINDOW})
+        self.send(h2.window_update(0, h2.MAX_WINDOW - h2.DEFAULT_WINDOW))
         self._stream = -1
         self._decoder = Decoder()
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.etcd.wire.tls import ClientTls
+from raftimpl.etcd.wire.tls import TlsFiles
 from tests.impl.etcd.api_server import served
 from tests.impl.etcd.wire.test_client_port import certificates
 
@@ -23,7 +23,7 @@ TIMEOUT_S = "20"
 @pytest.mark.parametrize("encrypted", [False, True])
 def test_h2spec(certificates: Path, encrypted: bool) -> None:
     assert H2SPEC is not None
-    tls = ClientTls(certificates / "server.crt", certificates / "server.key") if encrypted else None
+    tls = TlsFiles(certificates / "server.crt", certificates / "server.key") if encrypted else None
     options = ["--tls", "--insecure"] if encrypted else []
 
     async def scenario() -> str:

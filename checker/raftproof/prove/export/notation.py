@@ -168,7 +168,8 @@ class Notation:
 
     def lines(self, expression: Expression, width: int) -> list[str]:
         """Return a formula in lines no wider than `width`, if it can be broken there."""
-        line, narrower = self.one_line(expression), width - len(self.signs.step)
+        line = self.one_line(expression)
+        narrower = width - len(self.signs.step)
         if len(line) <= width:
             return [line]
         match expression:

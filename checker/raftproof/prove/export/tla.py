@@ -135,7 +135,8 @@ class Module:
     def __init__(self, specification: Specification, name: str) -> None:
         if not re.fullmatch(r"[A-Za-z][A-Za-z0-9_]*", name):
             raise UsageError(f"invalid TLA+ module name {name!r}: expected a letter, then letters, digits and _")
-        self.specification, self.name = specification, name
+        self.specification = specification
+        self.name = name
         self.notation = TlaNotation()
         self.groups = [group for group in contents.groups(specification) if group.name != "constants"]
         self.variables = contents.variables(specification)

@@ -93,7 +93,9 @@ class TlaNotation(Notation):
         fixed = free.index(True) if True in free else len(free)
         if fixed == 0 or not all(free[fixed:]):
             raise NotImplementedError(f"{action.name} assigns {name} in a form that has no translation to TLA+")
-        opening, close, value = f"[{name} EXCEPT !", "]", assignment.value
+        opening = f"[{name} EXCEPT !"
+        close = "]"
+        value = assignment.value
         opening += "".join(f"[{self.one_line(argument)}]" for argument in assignment.arguments[:fixed]) + " = "
         for argument, sort in zip(assignment.arguments[fixed:], assignment.function.arguments[fixed:], strict=True):
             opening += f"[{self.one_line(argument)} \\in {sort_text(sort)} |-> "

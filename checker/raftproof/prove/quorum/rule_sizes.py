@@ -120,7 +120,8 @@ def least_size(condition: Any, known: int) -> int:
 
     If Z3 gives up, return the least size found so far.
     """
-    low, high = 1, known
+    low = 1
+    high = known
     while low < high:
         middle = (low + high) // 2
         answer = ask(Query("none so small", z3.Not(condition), (n >= low, n <= middle), (("n", n),)))

@@ -99,12 +99,15 @@ def number(node: ast.expr, text: str) -> Compute:
         case ast.Name(id="n"):
             return lambda n: n
         case ast.UnaryOp(op=op, operand=operand) if type(op) in SIGNS:
-            sign, unsigned = SIGNS[type(op)], number(operand, text)
+            sign = SIGNS[type(op)]
+            unsigned = number(operand, text)
             return lambda n: sign(unsigned(n))
         case ast.BinOp(left=left, op=op, right=right):
             if type(op) not in ARITHMETIC:
                 raise refusal(node, text, ADVICE.get(type(op), ""))
-            operation, a, b = ARITHMETIC[type(op)], number(left, text), number(right, text)
+            operation = ARITHMETIC[type(op)]
+            a = number(left, text)
+            b = number(right, text)
             return lambda n: operation(a(n), b(n))
         case ast.Call(func=ast.Name(id=name), args=[_, _, *_] as arguments, keywords=[]) if name in CHOICES:
             return best_of(CHOICES[name], [number(argument, text) for argument in arguments])

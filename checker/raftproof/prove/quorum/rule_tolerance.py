@@ -121,7 +121,8 @@ def tolerance_of(election: QuorumSizes, commit: QuorumSizes, progress: Availabil
 
 
 def row_of(election: QuorumSizes, commit: QuorumSizes, servers: int) -> ToleranceRow:
-    elections, commits = election.at(servers), commit.at(servers)
+    elections = election.at(servers)
+    commits = commit.at(servers)
     return ToleranceRow(
         servers,
         elections,

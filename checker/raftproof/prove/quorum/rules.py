@@ -231,11 +231,13 @@ def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums 
             finding = ask(Query(wanted.name, z3.Not(wanted.may_be_disjoint), (n >= 1,), (("n", n),)))
         else:
             finding = follow(sizes_overlap(wanted.first.of, wanted.second.of))
-        verdict, detail = finding.verdict, finding.detail
+        verdict = finding.verdict
+        detail = finding.detail
         if verdict == "refuted":
             pair = smallest_by_solver(wanted, finding.values["n"])
         elif unsure and verdict == "proved":
-            verdict, detail = "inconclusive", f"Z3 does not know whether the rule has a value for every n ({unsure})"
+            verdict = "inconclusive"
+            detail = f"Z3 does not know whether the rule has a value for every n ({unsure})"
     if pair is not None:
         detail = f"of {counted(pair.servers)}, {pair.in_words()} are quorums"
     elif verdict == "inconclusive":

@@ -60,7 +60,8 @@ def computed(operation: Operation, divides: bool = False) -> tuple[Any, Any]:
     """Return the two methods of an arithmetic operator, with the symbolic integer on the left and on the right."""
 
     def result(a: object, b: object) -> "SymbolicInt":
-        left, right = symbolic_int(a), symbolic_int(b)
+        left = symbolic_int(a)
+        right = symbolic_int(b)
         defined = z3.And(left.defined, right.defined, *([right.term != 0] if divides else []))
         return SymbolicInt(operation(left.term, right.term), defined)
 

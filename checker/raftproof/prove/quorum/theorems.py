@@ -84,7 +84,8 @@ def fault_tolerance(servers: Any) -> Any:
     "Raft paper, section 2",
 )
 def least_majority() -> Iterator[Query]:
-    size, other = majority(n), z3.Int("other")
+    size = majority(n)
+    other = z3.Int("other")
     yield Query("2 majority(n) >= n + 1", 2 * size >= n + 1, (n >= 1,), (("n", n), ("majority(n)", size)))
     yield Query(
         "a number that is at least (n + 1) / 2 is at least majority(n)",
@@ -106,7 +107,8 @@ def quorums_overlap() -> Iterator[Query]:
 def sizes_overlap(first: Callable[[Any], Any], second: Callable[[Any], Any]) -> Iterator[Query]:
     """Prove that every set of at least `first(n)` of n servers intersects every one of `second(n)`."""
     servers = Regions(2)
-    a, b = first(n), second(n)
+    a = first(n)
+    b = second(n)
     yield Query(
         "two quorums of n servers are not disjoint",
         servers.size(lambda in_a, in_b: in_a and in_b) >= 1,
@@ -182,7 +184,8 @@ def exactly(size: str, servers: Any, most: str, failures: Any, bound: Any) -> It
     "Raft paper, section 5.1",
 )
 def even_adds_nothing() -> Iterator[Query]:
-    even, odd = fault_tolerance(2 * k), fault_tolerance(2 * k - 1)
+    even = fault_tolerance(2 * k)
+    odd = fault_tolerance(2 * k - 1)
     yield Query("fault_tolerance(2k) = fault_tolerance(2k-1)", even == odd, (k >= 1,), (("k", k),))
 
 
@@ -256,7 +259,8 @@ def smallest_two_server_change() -> str:
 def joint_quorums_overlap() -> Iterator[Query]:
     servers = Regions(4)  # old, new, in the joint quorum, in the other one
     members = servers.size
-    old_size, new_size = members(lambda old, new, a, b: old), members(lambda old, new, a, b: new)
+    old_size = members(lambda old, new, a, b: old)
+    new_size = members(lambda old, new, a, b: new)
     known = (servers.valid, old_size >= 1, new_size >= 1)
     joint = (
         members(lambda old, new, a, b: old and a) >= majority(old_size),

@@ -210,7 +210,8 @@ def disjoint(sums: Sums, servers: int, first: int, second: int) -> Pair | None:
     In that case, some set reaches the first weight and its complement the second. The complement of a set is at the
     mirrored position in `sums`.
     """
-    first, second = within(sums, first), within(sums, second)
+    first = within(sums, first)
+    second = within(sums, second)
     found = by_size(np.flatnonzero((sums >= first) & (sums[::-1] >= second)), servers)
     if not len(found):
         return None

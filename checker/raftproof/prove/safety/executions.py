@@ -27,7 +27,9 @@ class GuardError(Exception):
 
     def __init__(self, step: ActionStep, guard: str, position: int) -> None:
         super().__init__(f"after {position} steps, {step} is not possible: the condition {guard!r} is false")
-        self.step, self.guard, self.position = step, guard, position
+        self.step = step
+        self.guard = guard
+        self.position = position
 
 
 class Execution:
@@ -49,7 +51,8 @@ class Execution:
         """
         action = self.evaluator.specification.action(step.action)
         for parameter in action.parameters:
-            value, sort = step.arguments[parameter.name], parameter.sort
+            value = step.arguments[parameter.name]
+            sort = parameter.sort
             if value not in self.evaluator.universe.domain(sort):
                 raise GuardError(step, f"{value_text(value)} is a {sort.name}", len(self.steps))
         guard = self.evaluator.refusal(action, self.state, step.arguments)
@@ -61,7 +64,8 @@ class Execution:
         self.steps.append(step)
 
 
-ALL, FEWER = VoterSets(frozenset({0, 1, 2})), VoterSets(frozenset({0, 1}))
+ALL = VoterSets(frozenset({0, 1, 2}))
+FEWER = VoterSets(frozenset({0, 1}))
 
 USUAL_OPERATION = (
     ActionStep("RequestPreVote", {"n": 2, "t": 1}),

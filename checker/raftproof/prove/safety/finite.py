@@ -206,7 +206,9 @@ class FiniteSearch:
     """Searches for counterexamples in one universe."""
 
     def __init__(self, specification: Specification, size: UniverseSize) -> None:
-        self._specification, self._size, self._finite = specification, size, Finite(size)
+        self._specification = specification
+        self._size = size
+        self._finite = Finite(size)
         bare = replace(specification, axioms=(), lemmas={}, invariants=state_propositions(specification))
         self._encoding = Encoding(bare, self._finite)
         self._asked = [f for f in specification.functions if f.kind is not Kind.CONSTANT or f in OF_ENTRIES]
@@ -259,7 +261,8 @@ class FiniteSearch:
         elements = self._elements(model)
         when_appended_ = element_of(model, self._encoding.state[raft.when_appended.name]())
         evaluator = Evaluator(self._specification, self._size.universe(elements[raft.ENTRY], when_appended_))
-        action, wanted = obligations[0].action, {obligation.proposition.name for obligation in obligations}
+        action = obligations[0].action
+        wanted = {obligation.proposition.name for obligation in obligations}
         arguments: dict[str, Value] = {}
         for parameter, constant in posed.constants[: len(action.parameters) if action else 0]:
             number = element_of(model, constant)

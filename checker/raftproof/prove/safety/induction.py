@@ -141,7 +141,8 @@ def every_action_happens(specification: Specification) -> Outcome:
     meaning = "The theorems are not empty: no guard excludes everything, and the hypotheses can all be true."
     outcome = Outcome("Every action happens", meaning, "", "proved", 0.0)
     hypotheses = (*specification.axioms, *state_propositions(specification))
-    happened, broken = set(), set()
+    happened = set()
+    broken = set()
     try:
         for run in chain(usual_operation(specification), usual_operation(specification, when_appended=True)):
             if run.state != run.before:
@@ -177,7 +178,8 @@ class Prover:
         self, specification: Specification, certificate: Certificate, progress: ProgressCallback | None
     ) -> None:
         self.found: dict[str, Proof] = {}
-        self._specification, self._known = specification, certificate
+        self._specification = specification
+        self._known = certificate
         self._portfolio = Portfolio(specification)
         self._progress = progress
         self._count = sum(1 for _ in obligations(specification))
@@ -231,7 +233,8 @@ class Prover:
         A lemma, or a step of a derivation, only helps to prove a proposition. If it fails, the proposition may still be
         true, so the search is for a counterexample to the proposition.
         """
-        specification, goals = self._specification, [failed]
+        specification = self._specification
+        goals = [failed]
         if failed.rule == "lemma":
             goals = [obligation for obligation in theorem.obligations if obligation.rule != "lemma"]
         if failed.rule == "derived":

@@ -43,7 +43,10 @@ def summary(found: InductionCounterexample) -> str:
 
 def counterexample_text(found: InductionCounterexample) -> str:
     """Return a counterexample in several lines. Default values (false, 0, s0 ...) are omitted."""
-    specification, action, before, after = found.specification, found.action, found.before, found.after
+    specification = found.specification
+    action = found.action
+    before = found.before
+    after = found.after
     servers = len(found.universe.domain(SERVER))
     cluster = f"{servers} {'server' if servers == 1 else 'servers'}"
     lines = [f"A state of {cluster} in which every invariant is true (what is not listed is false, 0, s0 ...):"]

@@ -141,7 +141,8 @@ class Encoding:
     """A specification as Z3 formulas, with or without instantiation patterns."""
 
     def __init__(self, specification: Specification, symbolic: Symbolic) -> None:
-        self.specification, self.symbolic = specification, symbolic
+        self.specification = specification
+        self.symbolic = symbolic
         self.state: State = symbolic.state(specification.functions)
         scope = Scope(self.state)
         self.axioms = tuple(symbolic.value(proposition.formula, scope) for proposition in specification.axioms)
@@ -152,7 +153,9 @@ class Encoding:
         self._known = cache(self._value)
 
     def posed(self, obligation: Obligation) -> EncodedObligation:
-        rule, proposition, action = obligation.rule, obligation.proposition, obligation.action
+        rule = obligation.rule
+        proposition = obligation.proposition
+        action = obligation.action
         if rule == "initial":
             return self._pose({INITIAL_STATE: self.initial_state()}, proposition, Scope(self.state))
         scope, guard = self._scope_and_guard(action) if action else (Scope(self.state), True)

@@ -85,7 +85,8 @@ class KeyQueues:
     async def _withdraw(self, key: bytes, entering: Awaitable[rpc.TxnResponse]) -> None:
         """Delete the key that a failed call has created. If that fails too, the key ends with its lease."""
         with suppress(RequestError):
-            if (entered := await entering).succeeded:
+            entered = await entering
+            if entered.succeeded:
                 await turn()  # a closed connection may cancel thousands of calls
                 await self._release(Ticket(key=key, rev=entered.header.revision))
 
@@ -167,12 +168,15 @@ class Election(KeyQueues):
         while True:
             found = await self._read(message.name)
             if found.kvs:
-                first, revision = conversion.key_value(found.kvs[0]), found.revision
+                first = conversion.key_value(found.kvs[0])
+                revision = found.revision
             else:
                 async with aclosing(self._versions(found.revision + 1, *range_of(message.name))) as versions:
-                    if (created := await anext(versions, None)) is None:
-                        continue
-                first, revision = created, created.mod_revision
+                    created = await anext(versions, None)
+                if created is None:
+                    continue
+                first = created
+                revision = created.mod_revision
             yield election.LeaderResponse(header=self._header(revision), kv=first)
             async with aclosing(self._versions(revision + 1, first.key)) as versions:
                 async for version in versions:

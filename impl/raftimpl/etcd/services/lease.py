@@ -50,7 +50,8 @@ class Lease:
         self, requests: AsyncIterator[rpc.LeaseKeepAliveRequest]
     ) -> AsyncGenerator[rpc.LeaseKeepAliveResponse, None]:
         """Renew leases concurrently; responses keep the order of the requests."""
-        connection, limit = CONNECTION.get(), None
+        connection = CONNECTION.get()
+        limit = None
         if connection is not None:
             limit = IN_PROGRESS.setdefault(connection, asyncio.Semaphore(MAX_RENEWALS_PER_CONNECTION))
         return in_order(requests, self._renew, MAX_RENEWALS, limit)
@@ -108,7 +109,8 @@ async def in_order(
     `shared` limits the work in progress of several generators. Closing the generator cancels its tasks.
     """
     begun: deque[asyncio.Task[Result]] = deque()
-    free, ready = asyncio.Semaphore(most), asyncio.Semaphore(0)
+    free = asyncio.Semaphore(most)
+    ready = asyncio.Semaphore(0)
 
     async def begin_all() -> None:
         number = 0

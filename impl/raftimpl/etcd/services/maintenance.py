@@ -114,7 +114,9 @@ class Maintenance:
 
     async def status(self, _: rpc.StatusRequest) -> rpc.StatusResponse:
         """Return the status of the server, even without a leader."""
-        measured, size, leader = self._backend.measurements(), self._backend.store.size, self._backend.leader
+        measured = self._backend.measurements()
+        size = self._backend.store.size
+        leader = self._backend.leader
         alarms = [f"memberID:{member} alarm:NOSPACE " for member in sorted(self._backend.store.alarms)]
         return rpc.StatusResponse(
             header=self._header(),
@@ -169,20 +171,20 @@ class Maintenance:
         raise not_supported("downgrading a cluster")
 
 
-async def snapshot_of(frozen: StoreSnapshot) -> AsyncIterator[rpc.SnapshotResponse]:
+async def snapshot_of(snapshot: StoreSnapshot) -> AsyncIterator[rpc.SnapshotResponse]:
     """Yield a snapshot in pieces, followed by its SHA-256 hash.
 
     Zeros pad the snapshot to full pages: etcdctl detects the hash by the size of the file.
     """
     pace = Pace()
     size = 0
-    for chunk in frozen.chunks():
+    for chunk in snapshot.chunks():
         size += len(chunk)
         await pace.step()
     padding = -size % PAGE_BYTES
     remaining = size + padding
     digest = hashlib.sha256()
-    for chunk in chain(frozen.chunks(), [bytes(padding)]):
+    for chunk in chain(snapshot.chunks(), [bytes(padding)]):
         digest.update(chunk)
         for start in range(0, len(chunk), BLOB_BYTES):
             blob = chunk[start : start + BLOB_BYTES]

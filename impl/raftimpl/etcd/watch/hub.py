@@ -3,6 +3,7 @@
 import asyncio
 from collections import deque
 from collections.abc import Callable, Sequence
+from typing import NamedTuple
 
 from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.failures import report_failure
@@ -18,6 +19,13 @@ WATCHES_AT_ONCE = 10
 """Watches to notify of a revision at once; others follow in slices."""
 
 
+class SyncWaiter(NamedTuple):
+    """A function to call, with the last revision sent, as soon as the hub has sent `revision`."""
+
+    revision: int
+    report: Callable[[int], None]
+
+
 class WatchHub:
     """Sends new events to the watches that are up to date; others catch up in `WatchStream`.
 
@@ -28,13 +36,16 @@ class WatchHub:
         self._backend = backend
         self._index = WatchIndex()
         self._following: asyncio.Task[None] | None = None
-        self._reports: deque[tuple[int, Callable[[int], None]]] = deque()
-        self.revision = self._synced = backend.store.revision
+        self._waiters: deque[SyncWaiter] = deque()
+        self.revision = backend.store.revision
+        self._synced = self.revision
+        """The last revision that all watches here have received. While one is being sent, it is behind `revision`."""
 
     def join(self, watcher: Watcher) -> bool:
         """Add a watch if it has received all events up to `revision`; return whether it has."""
         if self._following is None:
-            self.revision = self._synced = self._backend.store.revision
+            self.revision = self._backend.store.revision
+            self._synced = self.revision
         if watcher.next_revision <= self.revision:
             return False
         self._index.add(watcher)
@@ -58,12 +69,12 @@ class WatchHub:
         if self._following is None or self._synced >= revision:
             report(revision)
         else:
-            self._reports.append((revision, report))
+            self._waiters.append(SyncWaiter(revision, report))
 
     def _report(self) -> None:
         """Call the functions that wait for the last revision sent."""
-        while self._reports and self._reports[0][0] <= self._synced:
-            self._reports.popleft()[1](self._synced)
+        while self._waiters and self._waiters[0].revision <= self._synced:
+            self._waiters.popleft().report(self._synced)
 
     async def _follow(self) -> None:
         while True:
@@ -98,7 +109,8 @@ class WatchHub:
 
         This happens only after a very large number of changes in one turn, or when a snapshot replaces the store.
         """
-        missed, self.revision = self.revision + 1, self._backend.store.revision
+        missed = self.revision + 1
+        self.revision = self._backend.store.revision
         pace = Pace()
         for watcher in list(self._index):
             await pace.step()

@@ -22,6 +22,7 @@ End = tuple[bool, bytes]
 """The end of a range: whether it is unbounded, and the key. Ends are ordered."""
 
 Position = tuple[bytes, End]
+"""The start and the end of a range, by which the tree is sorted."""
 
 
 class RangeNode(Generic[Value]):
@@ -65,7 +66,8 @@ class RangeTree(Generic[Value]):
         self._root = merged(merged(lower, node), greater)
 
     def remove(self, start: bytes, range_end: bytes) -> None:
-        _, (is_unbounded, end) = position = position_of(start, range_end)
+        position = position_of(start, range_end)
+        _, (is_unbounded, end) = position
         lower, rest = split(self._root, position)
         _, greater = split(rest, (start, (is_unbounded, end + b"\0")))  # the next possible position
         self._root = merged(lower, greater)

@@ -71,7 +71,8 @@ async def end_on_failure(stream: WatchStream, work: Awaitable[None]) -> None:
 
 async def take_requests(stream: WatchStream, requests: AsyncIterator[rpc.WatchRequest]) -> None:
     """Process the requests of a stream. New watches without an id get the numbers from 0 that are not in use."""
-    ids, number = count(), 0
+    ids = count()
+    number = 0
     async for request in requests:
         number += 1
         name = request.WhichOneof("request_union")

@@ -80,15 +80,18 @@ class WatchStream:
         self._hub = hub
         self._watchers: dict[int, Watcher] = {}
         self._behind = WatchIndex()
+        """The watches that read from the store's history. All others are in the hub."""
         self._future: set[Watcher] = set()
+        """The watches that were created for a revision after the next one."""
         self._queue: deque[QueuedResponse] = deque()
         self._queue_bytes = 0
         self._progress_requested = False
         self._min_progress = 0
+        """A progress notification must not name an earlier revision: the client has already seen this one."""
         self._work = asyncio.Event()
         self._fell_behind = asyncio.Event()
-        self._room = asyncio.Event()
-        self._room.set()
+        self._has_capacity = asyncio.Event()
+        self._has_capacity.set()
         self._failure: BaseException | None = None
 
     # Requests
@@ -140,7 +143,7 @@ class WatchStream:
         return self._backend.store.revision
 
     async def wait_for_capacity(self) -> None:
-        await self._room.wait()
+        await self._has_capacity.wait()
 
     # Events
 
@@ -172,7 +175,7 @@ class WatchStream:
         self._queue_bytes += response.size
         self._work.set()
         if self._queue_bytes >= MAX_QUEUE_BYTES:
-            self._room.clear()
+            self._has_capacity.clear()
 
     def fail(self, failure: BaseException) -> None:
         """End the stream with an exception, after the queued responses."""
@@ -192,7 +195,7 @@ class WatchStream:
                 response = self._queue.popleft()
                 self._queue_bytes -= response.size
                 if self._queue_bytes < MAX_QUEUE_BYTES:
-                    self._room.set()
+                    self._has_capacity.set()
                 async with reserved_memory(budgets, response.size):
                     messages = await in_slices(response.messages())
                     while messages:
@@ -273,8 +276,8 @@ class WatchStream:
             await self._cancel_compacted(behind, store.compact_revision)
             return
         changes = list(within_size(store.changes(max(1, first), EVENTS_PER_TURN)))
-        last = changes[-1][0] if changes else store.revision
         revision = store.revision
+        last = max((changed_at for changed_at, _ in changes), default=revision)
         batch = await in_slices(indexed([event for _, events in changes for event in events]))
         for watcher in await self._behind.matching_any(batch.events, pace):
             await pace.step()

@@ -32,16 +32,16 @@ KEEPALIVE_IDLE_S = 30
 class Connections:
     """Accepts connections, and keeps the open ones by protocol.
 
-    There are at most `most`, as many as the limit of file descriptors allows. `refused` counts the others.
+    There are at most `max_connections`, as many as the limit of file descriptors allows. `refused` counts the others.
     """
 
     def __init__(self, application: Application, accept: Accept) -> None:
         limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        self.most = 2**31 if limit == resource.RLIM_INFINITY else max(limit - RESERVED_DESCRIPTORS, 1)
+        self.max_connections = 2**31 if limit == resource.RLIM_INFINITY else max(limit - RESERVED_DESCRIPTORS, 1)
         self.application = application
         self.accept = accept
         self.refused = 0
-        self.fresh: set[ProtocolSniffer] = set()
+        self.undetected: set[ProtocolSniffer] = set()
         self.http1: set[HttpConnection] = set()
         self.http2: set[Http2Connection] = set()
         self.budgets = SharedBudgets(self.known)
@@ -52,7 +52,7 @@ class Connections:
         self._warn_failed = RateLimitedWarning("a connection failed before it could be used")
 
     def __len__(self) -> int:
-        return len(self.fresh) + len(self.http1) + len(self.http2)
+        return len(self.undetected) + len(self.http1) + len(self.http2)
 
     def known(self) -> list[HttpConnection | Http2Connection]:
         """Return the connections whose protocol is known."""
@@ -70,14 +70,14 @@ class Connections:
         self.listener.close()
         for task in self._handshakes:
             task.cancel()
-        for connection in (*self.fresh, *self.known()):
+        for connection in (*self.undetected, *self.known()):
             connection.stop()
 
     def _accept(self, connected: socket.socket, remote: Address) -> None:
-        if len(self) >= self.most:
+        if len(self) >= self.max_connections:
             connected.close()
             self.refused += 1
-            self._warn_refused(most=self.most, refused=self.refused)
+            self._warn_refused(most=self.max_connections, refused=self.refused)
             return
         connected.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
         connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, KEEPALIVE_IDLE_S)
@@ -113,7 +113,7 @@ class ProtocolSniffer(asyncio.Protocol):
         self._received = b""
         self._transport: asyncio.Transport | None = None
         self._timeout: asyncio.TimerHandle | None = None
-        connections.fresh.add(self)
+        connections.undetected.add(self)
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         self._transport = cast("asyncio.Transport", transport)
@@ -124,7 +124,7 @@ class ProtocolSniffer(asyncio.Protocol):
         self.forget()
 
     def forget(self) -> None:
-        self._connections.fresh.discard(self)
+        self._connections.undetected.discard(self)
         if self._timeout is not None:
             self._timeout.cancel()
 
@@ -144,14 +144,15 @@ class ProtocolSniffer(asyncio.Protocol):
 
     def _detect(self, transport: asyncio.Transport) -> asyncio.Protocol | None:
         """Return the client's protocol, None if it is unknown; close the connection if invalid."""
-        received, every = self._received, self._connections
+        received = self._received
+        connections = self._connections
         if len(received) < len(PREFACE) and PREFACE.startswith(received):
             return None
         tls = transport.get_extra_info("ssl_object")
         if received.startswith(PREFACE) or (tls is not None and tls.selected_alpn_protocol() == "h2"):
-            return Http2Connection(every.accept, every.http2, every.budgets)
+            return Http2Connection(connections.accept, connections.http2, connections.budgets)
         if HTTP1_LINE.match(received) or len(received) > MAX_LINE_BYTES:
-            return HttpConnection(every.application, every.http1, every.budgets)
+            return HttpConnection(connections.application, connections.http1, connections.budgets)
         if b"\n" in received:
             transport.close()
         return None

@@ -9,7 +9,7 @@ from google.protobuf.message import Message
 
 from raftimpl.etcd.fairness import Pace, turn
 from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, one_by_one
-from raftimpl.etcd.wire.http_server import Request, Response, plain
+from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, plain
 from raftimpl.etcd.wire.json_codec import InvalidJsonError, all_from_json, from_json, pieces, written
 from raftimpl.store.errors import Code, RequestError
 
@@ -80,7 +80,7 @@ class Gateway:
         self._routes = {path: by_name[name] for path, name in ROUTES.items()}
         self._leadership = leadership
 
-    async def __call__(self, request: Request) -> Response | None:
+    async def __call__(self, request: HttpRequest) -> HttpResponse | None:
         """Answer a request. Return None if the path does not belong to the gateway."""
         prefix = next((prefix for prefix in PREFIXES if request.path.startswith(prefix)), None)
         if prefix is None:
@@ -92,14 +92,14 @@ class Gateway:
         method = self._routes.get(path)
         if method is None:
             return plain(HTTPStatus.NOT_FOUND)
-        if request.method == "GET" and request.messages is not None and method.kind is CallKind.BOTH_STREAM:
+        if request.method == "GET" and request.messages is not None and method.kind is CallKind.BIDI_STREAM:
             responses = method.handler(parsed(method.request, request.messages))
-            return Response(HTTPStatus.SWITCHING_PROTOCOLS, self._lines(method, responses))
+            return HttpResponse(HTTPStatus.SWITCHING_PROTOCOLS, self._lines(method, responses))
         if request.method != "POST":
             return plain(HTTPStatus.METHOD_NOT_ALLOWED)
         return await (self._unary(method, request) if method.kind is CallKind.UNARY else self._stream(method, request))
 
-    async def _unary(self, method: Method, request: Request) -> Response:
+    async def _unary(self, method: Method, request: HttpRequest) -> HttpResponse:
         try:
             text = text_of(request.body)
             if len(text) > LARGE_TEXT_CHARACTERS:
@@ -113,9 +113,9 @@ class Gateway:
             method.count(refusal.code)
             return failure(refusal.code, refusal.text)
         method.count(0)
-        return Response(HTTPStatus.OK, await body_of(response), JSON, FROM_GRPC)
+        return HttpResponse(HTTPStatus.OK, await body_of(response), JSON, FROM_GRPC)
 
-    async def _stream(self, method: Method, request: Request) -> Response:
+    async def _stream(self, method: Method, request: HttpRequest) -> HttpResponse:
         try:
             messages = all_from_json(method.request, text_of(request.body))
             first = next(messages, None)
@@ -129,7 +129,7 @@ class Gateway:
             responses = method.handler(one_by_one(chain([first], messages) if first else ()))
         if request.headers.get(REQUIRE_LEADER_HEADER) == "true":
             responses = self._leadership.guard(responses)
-        return Response(HTTPStatus.OK, self._lines(method, responses), JSON, FROM_GRPC)
+        return HttpResponse(HTTPStatus.OK, self._lines(method, responses), JSON, FROM_GRPC)
 
     async def _lines(self, method: Method, responses: AsyncGenerator[Message, None]) -> AsyncGenerator[bytes, None]:
         try:
@@ -140,8 +140,12 @@ class Gateway:
         except RequestError as refusal:
             method.count(refusal.code)
             status = STATUSES.get(refusal.code, HTTPStatus.INTERNAL_SERVER_ERROR)
-            error = {"grpc_code": int(refusal.code), "http_code": int(status), "message": refusal.text,
-                     "http_status": status.phrase}  # fmt: skip
+            error = {
+                "grpc_code": int(refusal.code),
+                "http_code": int(status),
+                "message": refusal.text,
+                "http_status": status.phrase,
+            }
             yield written({"error": error}).encode() + b"\n"
         else:
             method.count(0)
@@ -149,7 +153,8 @@ class Gateway:
 
 async def body_of(response: Message) -> bytes:
     """Return a message as JSON. Other requests are served in between."""
-    body, pace = bytearray(), Pace()
+    body = bytearray()
+    pace = Pace()
     for piece in pieces(response):
         body += piece.encode()
         await pace.step()
@@ -191,6 +196,6 @@ async def parsed(kind: type[Message], texts: AsyncIterator[bytes]) -> AsyncItera
             raise RequestError(Code.INVALID_ARGUMENT, str(error)) from None
 
 
-def failure(code: int, text: str) -> Response:
+def failure(code: int, text: str) -> HttpResponse:
     body = written({"error": text, "code": int(code), "message": text})
-    return Response(STATUSES.get(code, HTTPStatus.INTERNAL_SERVER_ERROR), body.encode(), JSON)
+    return HttpResponse(STATUSES.get(code, HTTPStatus.INTERNAL_SERVER_ERROR), body.encode(), JSON)

@@ -56,7 +56,8 @@ class MessageReader:
 
     def next(self) -> tuple[Message, int] | None:
         """Return the next message and its size, or None if it is incomplete. Raises RequestError."""
-        data, start = self._data, self._position + MESSAGE_HEAD_BYTES
+        data = self._data
+        start = self._position + MESSAGE_HEAD_BYTES
         if len(data) < start:
             return None
         size = int.from_bytes(data[self._position + 1 : start], "big")
@@ -92,7 +93,7 @@ def end_with_error(stream: Stream, refusal: RequestError) -> None:
     stream.end(status if stream.is_answering else HEAD + status)
 
 
-class Call(StreamHandler):
+class GrpcCall(StreamHandler):
     """A call with one request and one response, and the common part of all calls."""
 
     def __init__(
@@ -127,7 +128,8 @@ class Call(StreamHandler):
     def _take_request(self) -> None:
         """Start the task if the request is complete. Raises RequestError for an invalid one."""
         if self.task is None and (found := self._reader.next()):
-            self.start(self._run(found[0]))
+            request, _ = found
+            self.start(self._run(request))
 
     def finish(self) -> None:
         """Reject the call if it has no request."""
@@ -155,7 +157,7 @@ class Call(StreamHandler):
     def _encoded(self, message: Message) -> bytes:
         """Return a message with its prefix of flag and length. Raises RequestError if there is no memory for it."""
         data = message.SerializeToString()
-        is_reserved = self._method.kind is CallKind.BOTH_STREAM  # watches wait for memory instead
+        is_reserved = self._method.kind is CallKind.BIDI_STREAM  # watches wait for memory instead
         if not (is_reserved or self.connection.shared.may_send(len(data))):
             raise errors.too_many_requests()
         return b"\0" + len(data).to_bytes(4, "big") + data
@@ -187,7 +189,7 @@ class Call(StreamHandler):
         super().reset()
 
 
-class StreamCall(Call):
+class StreamCall(GrpcCall):
     """A call with a stream of responses."""
 
     async def _respond(self, request: Any) -> None:
@@ -243,8 +245,8 @@ class BidiStreamCall(StreamCall):
             await self._wakeup.wait()
 
 
-CALLS: dict[CallKind, type[Call]] = {
-    CallKind.UNARY: Call,
+CALLS: dict[CallKind, type[GrpcCall]] = {
+    CallKind.UNARY: GrpcCall,
     CallKind.SERVER_STREAM: StreamCall,
-    CallKind.BOTH_STREAM: BidiStreamCall,
+    CallKind.BIDI_STREAM: BidiStreamCall,
 }

@@ -34,7 +34,7 @@ MAX_QUERY_LENGTH = 500
 """The rest of a longer query is ignored: parsing it would delay other clients."""
 
 
-class Request(NamedTuple):
+class HttpRequest(NamedTuple):
     """A request. Header names are in lower case, and the path has no query."""
 
     method: str
@@ -46,7 +46,7 @@ class Request(NamedTuple):
     """Present if the client asks for a WebSocket. A streaming response with status 101 accepts it."""
 
 
-class Response(NamedTuple):
+class HttpResponse(NamedTuple):
     """A response. A streaming response has a generator as its body."""
 
     status: int
@@ -59,14 +59,14 @@ class Response(NamedTuple):
         return {**COMMON_HEADERS, "Content-Type": self.content_type, **length, **self.headers}
 
 
-Application = Callable[[Request], Awaitable[Response]]
+Application = Callable[[HttpRequest], Awaitable[HttpResponse]]
 
 
-def plain(status: int, text: str | None = None, headers: Mapping[str, str] | None = None) -> Response:
-    return Response(status, f"{text or HTTPStatus(status).phrase}\n".encode(), PLAIN_TEXT, headers or {})
+def plain(status: int, text: str | None = None, headers: Mapping[str, str] | None = None) -> HttpResponse:
+    return HttpResponse(status, f"{text or HTTPStatus(status).phrase}\n".encode(), PLAIN_TEXT, headers or {})
 
 
-async def answer(application: Application, request: Request, shared: SharedBudgets) -> Response:
+async def answer(application: Application, request: HttpRequest, shared: SharedBudgets) -> HttpResponse:
     """Return the application's response, or an error if it fails or if there is no memory for its response."""
     try:
         response = await application(request)
@@ -89,11 +89,15 @@ class HttpConnection(asyncio.Protocol):
         self._application = application
         self._open = open_connections
         self._shared = shared
-        self.request_bytes = self.response_bytes = 0
+        self.request_bytes = 0
+        self.response_bytes = 0
         self._http = h11.Connection(h11.SERVER, max_incomplete_event_size=MAX_HEADER_BYTES)
         self._websocket: wsproto.WSConnection | None = None
-        self._is_streaming = self._is_stopping = self._has_ended = False
-        self._has_input, self._may_write = asyncio.Event(), asyncio.Event()
+        self._is_streaming = False
+        self._is_stopping = False
+        self._has_ended = False
+        self._has_input = asyncio.Event()
+        self._may_write = asyncio.Event()
         self._may_write.set()
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -179,9 +183,10 @@ class HttpConnection(asyncio.Protocol):
         if data and not self._transport.is_closing():
             self._transport.write(data)
 
-    def _send_response(self, response: Response) -> None:
+    def _send_response(self, response: HttpResponse) -> None:
         """Send a response; only the head of a streaming one."""
-        reason, headers = HTTPStatus(response.status).phrase.encode(), list(response.all_headers().items())
+        reason = HTTPStatus(response.status).phrase.encode()
+        headers = list(response.all_headers().items())
         head = h11.Response(status_code=response.status, reason=reason, headers=headers)
         body = [h11.Data(data=response.body), h11.EndOfMessage()] if isinstance(response.body, bytes) else []
         self._send(head, *body)
@@ -206,9 +211,10 @@ class HttpConnection(asyncio.Protocol):
             report(error)
             self._transport.close()
 
-    async def _receive(self) -> Request:
+    async def _receive(self) -> HttpRequest:
         """Return the next request. Raises RemoteProtocolError for an invalid one, and TimeoutError."""
-        body, pace = bytearray(), Pace()
+        body = bytearray()
+        pace = Pace()
         async with asyncio.timeout(budgets.REQUEST_TIMEOUT_S):
             while not isinstance(event := self._http.next_event(), h11.EndOfMessage):
                 if isinstance(event, h11.Request):
@@ -228,7 +234,7 @@ class HttpConnection(asyncio.Protocol):
         path, _, query = head.target.decode("ascii").partition("?")
         self._headers = head.headers
         messages = self._messages() if headers.get("upgrade", "").lower() == "websocket" else None
-        return Request(head.method.decode("ascii"), path, headers, bytes(body), query[:MAX_QUERY_LENGTH], messages)
+        return HttpRequest(head.method.decode("ascii"), path, headers, bytes(body), query[:MAX_QUERY_LENGTH], messages)
 
     def _check_request_size(self, size: int) -> None:
         self._count_request(size)
@@ -243,7 +249,7 @@ class HttpConnection(asyncio.Protocol):
         self._transport.resume_reading()
         await self._has_input.wait()
 
-    async def _respond(self, response: Response) -> None:
+    async def _respond(self, response: HttpResponse) -> None:
         self._count_request(0)
         if response.status == HTTPStatus.SWITCHING_PROTOCOLS and not isinstance(response.body, bytes):
             await self._serve_websocket(response.body)
@@ -278,7 +284,8 @@ class HttpConnection(asyncio.Protocol):
             websocket.initiate_upgrade_connection(list(self._headers), "/")
         except (RemoteProtocolError, h11.ProtocolError, UnicodeError) as error:
             raise h11.RemoteProtocolError(f"invalid WebSocket handshake: {error}") from None
-        self._websocket, self._is_streaming = websocket, True
+        self._websocket = websocket
+        self._is_streaming = True
         self._send_frame(ws.AcceptConnection())
         websocket.receive_data(self._http.trailing_data[0])
         async with aclosing(lines):
@@ -352,13 +359,13 @@ class PageRequest(StreamHandler):
         await wait_for_capacity()
         headers = {name.decode("latin-1"): value.decode("latin-1") for name, value in self._headers.items()}
         path, _, query = headers[":path"].partition("?")
-        request = Request(headers[":method"], path, headers, bytes(self._body), query[:MAX_QUERY_LENGTH])
+        request = HttpRequest(headers[":method"], path, headers, bytes(self._body), query[:MAX_QUERY_LENGTH])
         self._body.clear()
         response = answer(self._application, request, self.connection.shared)
         del request  # free a large body before the response is sent
         await self._send(await response)
 
-    async def _send(self, response: Response) -> None:
+    async def _send(self, response: HttpResponse) -> None:
         fields = [(name.lower().encode(), value.encode()) for name, value in response.all_headers().items()]
         self.stream.send_head(encode([(b":status", b"%d" % response.status), *fields]))
         if isinstance(response.body, bytes):

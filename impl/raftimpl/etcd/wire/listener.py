@@ -22,7 +22,8 @@ class Listener:
     """
 
     def __init__(self, accept: Callable[[socket.socket, Address], None], warning: str) -> None:
-        self._accept, self._warn = accept, RateLimitedWarning(warning)
+        self._accept = accept
+        self._warn = RateLimitedWarning(warning)
         self._sockets: list[socket.socket] = []
         self._paused: dict[socket.socket, asyncio.TimerHandle] = {}
 
@@ -34,7 +35,8 @@ class Listener:
     async def bind(self, host: str, port: int) -> None:
         """Listen at another address; connections wait until `start`. Raises OSError if it is not available."""
         bound = await asyncio.get_running_loop().create_server(asyncio.Protocol, host, port, start_serving=False)
-        self._sockets += (sockets := [each.dup() for each in bound.sockets])
+        sockets = [each.dup() for each in bound.sockets]
+        self._sockets += sockets
         bound.close()
         for listening in sockets:
             listening.setblocking(False)

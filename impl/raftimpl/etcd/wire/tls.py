@@ -8,8 +8,8 @@ from typing import Any, NamedTuple
 from raftimpl.etcd.failures import logger
 
 
-class ClientTls(NamedTuple):
-    """PEM files: the server's certificate and key, and the CA of its clients, which then must have certificates."""
+class TlsFiles(NamedTuple):
+    """PEM files: this server's certificate and key, and the CA of the other side, which then needs a certificate."""
 
     cert: Path
     key: Path
@@ -41,12 +41,16 @@ class ClientTls(NamedTuple):
 class RenewingContext(ssl.SSLContext):
     """Gives each new connection of asyncio the context of the last files that were valid together."""
 
-    def __init__(self, protocol: Any, files: ClientTls) -> None:
-        self._files, self._contents, self._current = files, files.contents(), files.load(protocol)
+    def __init__(self, protocol: Any, files: TlsFiles) -> None:
+        self._files = files
+        self._contents = files.contents()
+        self._current = files.load(protocol)
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
-        if (contents := self._files.contents()) != self._contents:
-            self._contents, cert = contents, str(self._files.cert)
+        contents = self._files.contents()
+        if contents != self._contents:
+            self._contents = contents
+            cert = str(self._files.cert)
             try:
                 self._current = self._files.load(self.protocol)
                 logger.info("loaded renewed TLS files", cert=cert)

@@ -58,7 +58,8 @@ def flattened(given: Mapping[Any, Any]) -> Iterator[tuple[Any, Any]]:
 
 def from_environment(environment: Mapping[str, str], own: Iterable[str]) -> tuple[dict[str, str], list[str]]:
     """Return the options in variables such as ETCD_DATA_DIR, and the names of such variables that are no options."""
-    options, unknown = {}, []
+    options = {}
+    unknown = []
     for variable, value in environment.items():
         if variable.startswith("ETCD_") and value:
             name = variable.removeprefix("ETCD_").lower().replace("_", "-").removeprefix("experimental-")

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.core.types import RaftError
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
-from raftimpl.etcd.wire.tls import ClientTls as TlsFiles
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
 from raftimpl.server.config.limits import Limits, Retention, Timing
 from raftimpl.server.logs import LEVELS
@@ -23,8 +23,9 @@ from raftimpl.server.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.store.checks import MAX_OPERATIONS
 from raftimpl.store.requests import Member
 
-MAX_ELECTION_TIMEOUT_MS, MIN_PROGRESS_INTERVAL_S = 50_000, 0.1
-"""The same limits as in etcd."""
+# The same limits as in etcd.
+MAX_ELECTION_TIMEOUT_MS = 50_000
+MIN_PROGRESS_INTERVAL_S = 0.1
 
 MAX_REQUEST_BYTES = 10 << 20
 """The largest --max-request-bytes that etcd recommends. Such a request fits into one message between servers."""
@@ -123,9 +124,10 @@ class ServerConfiguration(NamedTuple):
 
     def warnings(self) -> Iterator[str]:
         yield from self.options.notes
-        for name in ("max_request_bytes", "max_txn_ops"):
-            if getattr(self.options, name) > (most := getattr(self.api, name)):
-                yield f"--{name.replace('_', '-')} is reduced to its maximum, {most}"
+        if self.options.max_request_bytes > self.api.max_request_bytes:
+            yield f"--max-request-bytes is reduced to its maximum, {self.api.max_request_bytes}"
+        if self.options.max_txn_ops > self.api.max_txn_ops:
+            yield f"--max-txn-ops is reduced to its maximum, {self.api.max_txn_ops}"
         for url in (*self.listen_clients, *self.listen_peers):
             if url.scheme == "http" and not url.is_loopback:
                 yield f"{url} is open to other machines without TLS: anyone who reaches it can read and write all data"
@@ -162,7 +164,8 @@ def options_in(content: bytes, source: str) -> Mapping[str, Any]:
 
 def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequence[str] = ()) -> ServerOptions:
     """Return the options with their types. Raises ConfigurationError."""
-    own, notes = {}, [f"the variable {name} is ignored: there is no such option" for name in unknown_variables]
+    own = {}
+    notes = [f"the variable {name} is ignored: there is no such option" for name in unknown_variables]
     for name, value in flattened(given):
         if reason := lookup(WITHOUT_EFFECT, name):
             notes.append(f"--{name} has no effect: {reason}")
@@ -177,39 +180,46 @@ def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequenc
 
 
 def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS) -> ServerConfiguration:
-    o = options
+    """Return the configuration for some options and, if it exists, their data folder. Raises ConfigurationError."""
     members = members_of(options)
-    if recorded := recorded_members(data_dir_of(options), system):
+    recorded = recorded_members(data_dir_of(options), system)
+    if recorded:
         members = with_options(recorded, options)
-    client_tls = tls_files("", o.cert_file, o.key_file, o.trusted_ca_file, o.client_cert_auth)
-    peer_tls = tls_files("peer-", o.peer_cert_file, o.peer_key_file, o.peer_trusted_ca_file, o.peer_client_cert_auth)
-    listen_peers = urls_of("listen-peer-urls", o.listen_peer_urls)
-    listen_clients = urls_of("listen-client-urls", o.listen_client_urls)
-    if o.initial_cluster:  # otherwise there are no other servers to connect to
+    client_tls = tls_files("", options.cert_file, options.key_file, options.trusted_ca_file, options.client_cert_auth)
+    peer_tls = tls_files(
+        "peer-",
+        options.peer_cert_file,
+        options.peer_key_file,
+        options.peer_trusted_ca_file,
+        options.peer_client_cert_auth,
+    )
+    listen_peers = urls_of("listen-peer-urls", options.listen_peer_urls)
+    listen_clients = urls_of("listen-client-urls", options.listen_client_urls)
+    if options.initial_cluster:  # otherwise there are no other servers to connect to
         urls = [url_of("initial-cluster", url) for server in members.servers for url in server.peer_urls]
         require_scheme("initial-cluster", urls, peer_tls, "peer-")
     require_scheme("listen-peer-urls", listen_peers, peer_tls, "peer-")
     require_scheme("listen-client-urls", listen_clients, client_tls, "")
-    listen_metrics = urls_of("listen-metrics-urls", o.listen_metrics_urls) if o.listen_metrics_urls else ()
+    listen_metrics = urls_of("listen-metrics-urls", options.listen_metrics_urls) if options.listen_metrics_urls else ()
     require_scheme("listen-metrics-urls", [url for url in listen_metrics if url.scheme == "https"], client_tls, "")
     return ServerConfiguration(
         members=members,
-        joins=o.initial_cluster_state == "existing" and not recorded,
+        joins=options.initial_cluster_state == "existing" and not recorded,
         data_dir=data_dir_of(options),
         options=options,
         listen_peers=listen_peers,
         listen_clients=listen_clients,
-        client_urls=urls_of("advertise-client-urls", o.advertise_client_urls or o.listen_client_urls),
+        client_urls=urls_of("advertise-client-urls", options.advertise_client_urls or options.listen_client_urls),
         timing=Timing(
-            heartbeat_interval=o.heartbeat_interval / 1000,
-            election_timeout=o.election_timeout / 1000,
-            request_timeout=5 + 2 * o.election_timeout / 1000,
+            heartbeat_interval=options.heartbeat_interval / 1000,
+            election_timeout=options.election_timeout / 1000,
+            request_timeout=5 + 2 * options.election_timeout / 1000,
         ),
-        limits=Limits(snapshot_entries=o.snapshot_count, catch_up_entries=max(1, o.snapshot_count // 10)),
+        limits=Limits(snapshot_entries=options.snapshot_count, catch_up_entries=max(1, options.snapshot_count // 10)),
         client_tls=client_tls,
         peer_tls=peer_tls,
         listen_metrics=listen_metrics,
-        retention=retention_of(o.auto_compaction_mode or "periodic", o.auto_compaction_retention or "0"),
+        retention=retention_of(options.auto_compaction_mode or "periodic", options.auto_compaction_retention or "0"),
         api=api_options_of(options),
     )
 

@@ -61,7 +61,7 @@ class Disk(Protocol):
 
 
 class Receiver(Protocol):
-    """The part of a node that its transport uses. `Node` documents the methods."""
+    """The part of a node that its transport uses. `Node` and its `Timers` document the methods."""
 
     timing: Timing
     machine: Machine

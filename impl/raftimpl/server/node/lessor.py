@@ -23,7 +23,7 @@ class Deadline(NamedTuple):
 class Lessor:
     """The deadline of each lease, by the leader's clock. Followers measure no time.
 
-    The leader learns of grants and renewals when it applies them, so no lease ends before the time promised to its
+    The leader learns of grants and renewals when it applies them, so no lease ends before the time granted to its
     client. As in etcd, a new leader gives every lease its full time again, because it does not know the old deadlines.
     If the leader has not seen a renewal yet, the store refuses to end the lease (`LeaseExpire`).
     """
@@ -34,9 +34,14 @@ class Lessor:
 
     def on_role_change(self, store: Store, is_leader: bool) -> None:
         """Start the full time of every lease in the store if this server leads now; otherwise forget all deadlines."""
-        self._store, now = store, self._clock()
-        leases = {id: lease for id in store.leases() if is_leader and (lease := store.lease(id))}
-        self._set_deadlines({id: Deadline(now + lease.ttl, id, lease.renewal) for id, lease in leases.items()})
+        self._store = store
+        now = self._clock()
+        deadlines = {}
+        for id in store.leases() if is_leader else ():
+            lease = store.lease(id)
+            if lease:
+                deadlines[id] = Deadline(now + lease.ttl, id, lease.renewal)
+        self._set_deadlines(deadlines)
 
     def _set_deadlines(self, deadlines: dict[int, Deadline]) -> None:
         self._deadlines = deadlines

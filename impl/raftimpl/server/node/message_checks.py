@@ -25,7 +25,8 @@ class BatchHeader(msgspec.Struct, frozen=True, array_like=True, tag="Batch"):
 decode_header = decoder(BatchHeader, "invalid forwarded request")
 
 
-MAX_NUMBER_IN_1970, MAX_NUMBER_PER_SECOND = 2**50, 1_000_000
+MAX_NUMBER_IN_1970 = 2**50
+MAX_NUMBER_PER_SECOND = 1_000_000
 
 MAX_NUMBER_AHEAD = 1_000
 """A number may exceed this server's own by this much, even if the clock is wrong."""
@@ -44,7 +45,8 @@ def max_number(state: core.ServerState, seconds_since_1970: float) -> int:
 
 def require_plausible(state: core.ServerState, input: core.Receive, clock: int) -> None:
     """Raise MalformedInputError if no correct server can have sent the message; `clock` is its sender's."""
-    message, greatest = input.message, max_number(state, time.time())
+    message = input.message
+    greatest = max_number(state, time.time())
     for fault in number_faults(message, greatest):
         raise core.MalformedInputError(f"{type(message).__name__}: {fault}")
     if not 0 <= clock <= greatest:

@@ -29,7 +29,7 @@ from raftimpl.server.membership import Proposal, is_current, outruns_joiner, ros
 from raftimpl.server.node.interfaces import Disk, Transport
 from raftimpl.server.node.lessor import Lessor
 from raftimpl.server.node.message_checks import bytes_in, is_useful
-from raftimpl.server.node.pending_requests import PendingReads, PendingWrites
+from raftimpl.server.node.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.server.node.recorder import Recorder
 from raftimpl.server.node.snapshotter import Snapshotter, load_machine, machine_from_disk
 from raftimpl.server.node.timers import Timers
@@ -37,7 +37,7 @@ from raftimpl.server.node.work_queue import WorkQueue
 from raftimpl.store import errors
 from raftimpl.store.contents import Steps
 from raftimpl.store.errors import RequestError
-from raftimpl.store.machine import Machine, decode_member_change
+from raftimpl.store.machine import NO_BATCH, Machine, decode_member_change
 from raftimpl.store.requests import LeaseExpire, Member, MemberChange, Response, Write
 
 FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
@@ -78,35 +78,42 @@ class Node:
         members: Iterable[Member] = (),
     ) -> None:
         loop = asyncio.get_running_loop()
-        self.raft, self.disk, self.transport = raft, disk, transport
+        self.raft = raft
+        self.disk = disk
+        self.transport = transport
         # Raft may forget the commit index, but clients would then see old data until there is a leader.
         started = raft.start(server, disk.durable)
         self.state = replace(started, commit_index=max(started.commit_index, disk.commit_index or 0))
         self.machine = machine_from_disk(disk, self.state.commit_index)
         self.random = random or Random()
         self.lessor = Lessor(loop.time)
-        self.leader_changes = self.failed_proposals = 0
+        self.leader_changes = 0
+        self.failed_proposals = 0
         self.fsyncs = Histogram(
             "etcd_disk_wal_fsync_duration_seconds", "Durations of fsyncs.", buckets=FSYNC_BUCKETS_S, registry=None
         )
-        self.timing, self.limits = timing, limits
-        self._loop, self._recorder, self._clock = loop, recorder, 0
-        self._inbox: deque[tuple[core.Input, int]] = deque()
+        self.timing = timing
+        self.limits = limits
+        self._loop = loop
+        self._recorder = recorder
+        self._clock = 0  # logical: see `raftimpl.server.node.recorder`
+        self._inbox: deque[tuple[core.Input, int]] = deque()  # each input with its sender's logical clock
         self._inbox_bytes = 0
-        self._wakeup, self._changed = asyncio.Event(), asyncio.Event()
+        self._wakeup = asyncio.Event()
+        self._changed = asyncio.Event()
         self._stopping = False
         self._failure: Exception | None = None
-        self._outputs: list[core.Output] = []
+        self._outputs: list[core.Output] = []  # of this round; they wait for its fsync
         self._writes = PendingWrites(loop, server, disk.incarnation, limits, timing.request_timeout)
-        self._writes.on_restored(self.machine.sessions.get(server, (0, 0)))
-        first_read_id = (server % 16 << 59) | (disk.incarnation << 35)  # unique among all runs of this server
-        self._reads = PendingReads(loop, first_read_id, timing, limits)
+        self._writes.on_restored(self.machine.sessions.get(server, NO_BATCH))
+        self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
         self._timers = Timers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
-        self.heard_from, self.disconnected = self._timers.heard_from, self._timers.disconnected
+        self.heard_from = self._timers.heard_from
+        self.disconnected = self._timers.disconnected
         self._snapshotter = Snapshotter(disk, limits, self.state.log.snapshot)
         self._transferring = False
-        self._postponed: list[tuple[core.Input, int]] = []
-        self._loaded_machines: dict[bytes, Machine] = {}
+        self._postponed: list[tuple[core.Input, int]] = []  # forwarded writes, while `_holds_writes`
+        self._loaded_machines: dict[bytes, Machine] = {}  # of received snapshots, by name
         self._proposed_at = 0.0
         self._lease_tasks: set[asyncio.Task[None]] = set()
         self._applying = WorkQueue(loop, timing, self.fail)
@@ -115,10 +122,11 @@ class Node:
         configuration = self.state.log.configuration_at(self.state.commit_index) or raft.first_configuration
         self.roster = roster_of(server, self._first_members, configuration, self.machine, self.state.log)
         self._member_changes: dict[bytes, asyncio.Future[bool]] = {}
-        self._leader_heard_at = self._sampled_at = loop.time()
+        self._leader_heard_at = loop.time()
+        self._sampled_at = self._leader_heard_at
         self._sampled_state = self.state
         self._outruns_joiner = False
-        self._waits_for_tick = False
+        self._waits_for_tick = False  # while it outruns a joiner, a leader appends new entries only once a tick
 
     # For clients
 
@@ -300,7 +308,8 @@ class Node:
 
     async def _process_inputs(self) -> None:
         """Process one round of inputs; make the records durable; then execute the other outputs."""
-        before, records = self.state, self.disk.records
+        before = self.state
+        records = self.disk.records
         self._step_inbox()
         self._propose_client_requests()
         self._waits_for_tick = self._outruns_joiner
@@ -316,7 +325,8 @@ class Node:
             self.disk.record_commit(self.state.commit_index)  # before any client sees these entries
         self._execute_outputs()
         if (before.leader_id, before.current_term) != (self.state.leader_id, self.state.current_term):
-            self.leader_changes += self.state.leader_id not in (None, before.leader_id)
+            if self.state.leader_id not in (None, before.leader_id):
+                self.leader_changes += 1
             self._propose_again()
             self._reads.request_again()
             self._notify()
@@ -406,7 +416,8 @@ class Node:
     # Outputs
 
     def _execute_outputs(self) -> None:
-        outputs, self._outputs = self._outputs, []
+        outputs = self._outputs
+        self._outputs = []
         jobs: list[Steps[None]] = []
         for output in outputs:
             match output:
@@ -447,7 +458,7 @@ class Node:
         self.machine = machine
         self.lessor.on_role_change(machine.store, self.state.role is core.Role.LEADER)
         self._snapshotter.on_restored(snapshot)
-        self._writes.on_restored(machine.sessions.get(self.state.id, (0, 0)))
+        self._writes.on_restored(machine.sessions.get(self.state.id, NO_BATCH))
         self._update_roster(snapshot.configuration or self.raft.first_configuration)
         yield
 

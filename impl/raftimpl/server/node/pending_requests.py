@@ -13,7 +13,7 @@ import msgspec
 from raftimpl.codec import ENCODER
 from raftimpl.server.config.limits import Limits, Timing
 from raftimpl.store.errors import RequestError, timed_out, too_many_requests
-from raftimpl.store.machine import MAX_INCARNATION_INCREASE, Applied, Batch, encode_batch
+from raftimpl.store.machine import MAX_INCARNATION_INCREASE, Applied, Batch, BatchNumber, encode_batch
 from raftimpl.store.requests import Response, Write
 
 
@@ -33,8 +33,12 @@ class PendingWrites:
     """
 
     def __init__(self, loop: AbstractEventLoop, origin: int, incarnation: int, limits: Limits, timeout: float) -> None:
-        self._loop, self._limits, self._timeout = loop, limits, timeout
-        self._origin, self._incarnation, self._sequence = origin, incarnation, 0
+        self._loop = loop
+        self._limits = limits
+        self._timeout = timeout
+        self._origin = origin
+        self._incarnation = incarnation
+        self._sequence = 0
         self._queued: deque[ClientWrite] = deque()
         self._queued_bytes = 0
         self._proposed: tuple[ClientWrite, ...] = ()
@@ -85,7 +89,8 @@ class PendingWrites:
                 refuse([write.future], answer)
             elif not write.future.done():
                 write.future.set_result(answer)
-        self.command, self._proposed = None, ()
+        self.command = None
+        self._proposed = ()
 
     def _advance_incarnation(self, incarnation: int) -> None:
         """Exceed the incarnation that another server has used under this server's name.
@@ -95,7 +100,8 @@ class PendingWrites:
         because an earlier run of this server may have done the same.
         """
         if incarnation > self._incarnation:
-            self._incarnation, self._sequence = incarnation + 1 + secrets.randbelow(MAX_INCARNATION_INCREASE // 2), 0
+            self._incarnation = incarnation + 1 + secrets.randbelow(MAX_INCARNATION_INCREASE // 2)
+            self._sequence = 0
             if self.command is not None:
                 self._number_command()
 
@@ -104,15 +110,17 @@ class PendingWrites:
         requests: Any = tuple(write.request for write in self._proposed)
         self.command = encode_batch(Batch(self._origin, self._incarnation, self._sequence, requests))
 
-    def on_restored(self, latest: tuple[int, int]) -> None:
-        """Handle a snapshot that contains this server's batches up to `latest`, an incarnation and a sequence number.
+    def on_restored(self, latest: BatchNumber) -> None:
+        """Handle a snapshot that contains this server's batches up to `latest`.
 
         The results of these batches are unknown, so their clients get a timeout error.
         """
         if self.command is not None and latest >= (self._incarnation, self._sequence):
             refuse((write.future for write in self._proposed), timed_out())
-            self.command, self._proposed = None, ()
-        self._advance_incarnation(latest[0])
+            self.command = None
+            self._proposed = ()
+        incarnation, _ = latest
+        self._advance_incarnation(incarnation)
 
     def expire(self) -> None:
         now = self._loop.time()
@@ -137,6 +145,11 @@ class ClientRead(NamedTuple):
     request_id: int
 
 
+def first_read_id(server: int, incarnation: int) -> int:
+    """Return the first id of a run's ReadIndex requests. Each run of a server has its own range of 2^35 ids."""
+    return ((server % 16) << 59) | (incarnation << 35)
+
+
 READS_PER_ROUND = 50
 """Reads that continue in one round of the event loop: some milliseconds of work."""
 
@@ -150,8 +163,11 @@ class PendingReads:
     """
 
     def __init__(self, loop: AbstractEventLoop, first_id: int, timing: Timing, limits: Limits) -> None:
-        self._loop, self._timing, self._limits = loop, timing, limits
-        self._first_id = self._next_id = first_id
+        self._loop = loop
+        self._timing = timing
+        self._limits = limits
+        self._first_id = first_id
+        self._next_id = first_id
         self._waiting: list[ClientRead] = []
         self._requested_at = -math.inf
 
@@ -170,7 +186,8 @@ class PendingReads:
         is_pending = any(read.request_id < self._next_id for read in self._waiting)
         if not self._waiting or (is_pending and not is_late):
             return None
-        self._requested_at, self._next_id = now, self._next_id + 1
+        self._requested_at = now
+        self._next_id += 1
         return self._next_id - 1
 
     def has_sent(self, request_id: int) -> bool:
@@ -184,7 +201,7 @@ class PendingReads:
     def _release(self, futures: Iterator[Future[None]]) -> None:
         """Let some reads continue in this round of the event loop, and the others in the next ones.
 
-        A client may have thousands of reads write; all at once would delay everyone else.
+        A client may have thousands of reads waiting; all at once would delay everyone else.
         """
         released = [*islice(futures, READS_PER_ROUND)]
         for future in released:

@@ -34,7 +34,9 @@ class Recorder:
     """Writes a node's steps to a file. `names` are those of all servers; `clock` is the time of the last line."""
 
     def __init__(self, file: BinaryIO, names: Sequence[str], clock: int = 0) -> None:
-        self._file, self._names, self._last = file, names, clock
+        self._file = file
+        self._names = names
+        self._last = clock
         self._unwritten: list[bytes] = []
 
     def started(self, state: ServerState, records: int) -> int:
@@ -83,7 +85,8 @@ def open_recorder(path: Path, names: Sequence[str]) -> Recorder:
 def truncate_incomplete_line(file: BinaryIO) -> int:
     """Remove an incomplete last line. Return the clock of the last complete line; 0 if there is none."""
     end = file.seek(0, os.SEEK_END)
-    tail, start = b"", end
+    tail = b""
+    start = end
     while start > 0 and tail.count(b"\n") < 2:
         start = max(0, start - (1 << 16))
         file.seek(start)

@@ -18,7 +18,8 @@ class Snapshotter:
     """
 
     def __init__(self, disk: Disk, limits: Limits, latest: Snapshot) -> None:
-        self._disk, self._limits = disk, limits
+        self._disk = disk
+        self._limits = limits
         self._saved_index = latest.last_included_index
         self._bytes = 0  # in the log since the last snapshot was started
         self._task: asyncio.Task[bytes] | None = None
@@ -39,7 +40,9 @@ class Snapshotter:
             self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, machine.to_snapshot()))
 
     def on_restored(self, snapshot: Snapshot) -> None:
-        self._saved_index, self._bytes, self._ready = snapshot.last_included_index, 0, None
+        self._saved_index = snapshot.last_included_index
+        self._bytes = 0
+        self._ready = None
 
     def compact(self, state: ServerState, machine: Machine, enqueue: Callable[[Input], None]) -> None:
         """Compact the log, if it is time. Raises DiskError if the last snapshot failed."""
@@ -50,7 +53,8 @@ class Snapshotter:
             content = self._task.result()
             self._task = None
             if self._task_index >= self._saved_index:
-                self._saved_index, self._ready = self._task_index, Compact(self._task_index, content)
+                self._saved_index = self._task_index
+                self._ready = Compact(self._task_index, content)
         limits = self._limits
         if self._ready and (
             machine.applied_index - self._ready.last_included_index >= limits.catch_up_entries

@@ -34,8 +34,13 @@ class Timers:
         tick: Callable[[], None],
         fail: Callable[[Exception], None],
     ) -> None:
-        self._loop, self._timing, self._raft, self._random, self._enqueue = loop, timing, raft, random, enqueue
-        self._tick, self._fail = tick, fail
+        self._loop = loop
+        self._timing = timing
+        self._raft = raft
+        self._random = random
+        self._enqueue = enqueue
+        self._tick = tick
+        self._fail = fail
         self._state = state
         self._handle: TimerHandle | None = None
         self._election_due = 0.0
@@ -83,7 +88,8 @@ class Timers:
         return self._state.role is core.Role.LEADER
 
     def on_step(self, input: core.Input, state: core.ServerState) -> None:
-        was_leader, self._state = self._is_leader, state
+        was_leader = self._is_leader
+        self._state = state
         if self._is_leader and not was_leader:
             self._last_heard.clear()
         if was_leader and not self._is_leader:
@@ -93,7 +99,8 @@ class Timers:
 
     def _check(self) -> None:
         """Enqueue an input for each expired timer, then schedule the next check."""
-        now, timing = self._loop.time(), self._timing
+        now = self._loop.time()
+        timing = self._timing
         try:
             if now - self._next_check > timing.election_timeout / 2:
                 # This server itself was delayed, and has not read the latest messages yet.

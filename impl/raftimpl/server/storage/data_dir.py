@@ -12,7 +12,7 @@
 `identity` is written last; a folder without it was never fully created.
 
 Epochs detect a server that has lost votes or entries. A new data folder, or an old copy, lacks votes and entries that
-the server has promised to keep; acknowledged writes could be lost. So each opening of a folder adds a random epoch to
+other servers rely on; acknowledged writes could be lost. So each opening of a folder adds a random epoch to
 it, and the other servers remember the latest one. If a server connects without the epoch that they remember, they
 refuse it.
 """
@@ -38,9 +38,15 @@ from raftimpl.store.requests import Member
 
 T = TypeVar("T")
 
-LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS = NAMES = (
-    "lock", "identity", "epochs", "peers", "wal", "synced", "committed", "snapshots"
-)  # fmt: skip
+LOCK = "lock"
+IDENTITY = "identity"
+EPOCHS = "epochs"
+PEERS = "peers"
+WAL = "wal"
+SYNCED = "synced"
+COMMITTED = "committed"
+SNAPSHOTS = "snapshots"
+NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS)
 
 LOST_AND_FOUND = "lost+found"
 """A new file system has this folder in its root, which operators use as the data folder."""
@@ -48,8 +54,9 @@ LOST_AND_FOUND = "lost+found"
 EARLIER_EPOCHS = "openings"
 """The name of the file `epochs` in folders of earlier versions."""
 
-RESTORED_INDEX = RESTORED_TERM = 1
-"""The last index and term in the snapshot with which a restored cluster begins."""
+# The last index and term in the snapshot with which a restored cluster begins.
+RESTORED_INDEX = 1
+RESTORED_TERM = 1
 
 MAX_EPOCHS = 4_096
 """Epochs that a folder keeps. A server that restarts more often while another one is down will be refused by it."""
@@ -121,7 +128,9 @@ class Folder:
 
     def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
         """Open an existing, locked folder. All files are read and checked before anything is repaired."""
-        self.path, self._files, self._lock = path, files, lock
+        self.path = path
+        self._files = files
+        self._lock = lock
         check_owner(files, path / IDENTITY, identity)
         if EPOCHS not in files.names(path) and EARLIER_EPOCHS in files.names(path):
             files.rename(path / EARLIER_EPOCHS, path / EPOCHS)
@@ -165,7 +174,8 @@ class Folder:
         Raises DiskError if the folder is in use, belongs to another server, or has lost fsynced data, and for any error
         of the operating system.
         """
-        files, path = Files(system), path.absolute()
+        files = Files(system)
+        path = path.absolute()
         lock = acquire_lock(files, path)
         try:
             if IDENTITY not in files.names(path):
@@ -358,7 +368,8 @@ def restore_folder(
     The snapshot must contain the state after entry RESTORED_INDEX. `members_of` gets its SHA-256 in hexadecimal.
     Raises DiskError if the folder already contains data.
     """
-    files, path = Files(system), path.absolute()
+    files = Files(system)
+    path = path.absolute()
     with acquire_lock(files, path):
         if IDENTITY in files.names(path):
             raise DiskError(f"{path} already contains the data of a server: expected an empty or a new folder")
@@ -376,7 +387,8 @@ def require_no_data(files: Files, path: Path) -> None:
     """Prepare a folder without identity for its first data. Raises DiskError if it contains data."""
     files.make_folder(path / WAL)
     files.make_folder(path / SNAPSHOTS)
-    segments, first = files.names(path / WAL), "0001.wal"
+    segments = files.names(path / WAL)
+    first = "0001.wal"
     has_data = files.names(path / SNAPSHOTS) or not {first, first + TEMPORARY_SUFFIX}.issuperset(segments)
     if not has_data and first in segments:  # it may contain only its header
         data = memoryview(files.read(path / WAL / first))

@@ -101,7 +101,8 @@ class File:
     """An open file. All methods raise DiskError."""
 
     def __init__(self, system: SystemCalls, path: Path, flags: int, action: str) -> None:
-        self._system, self.path = system, path
+        self._system = system
+        self.path = path
         with disk_errors(action, path):  # O_NONBLOCK, because opening a FIFO would wait for a writer
             self._descriptor = system.open(str(path), flags | os.O_CLOEXEC | os.O_NONBLOCK, 0o600)
         if not flags & os.O_DIRECTORY and not system.is_regular(self._descriptor):
@@ -159,7 +160,8 @@ class File:
         return True
 
     def close(self) -> None:
-        descriptor, self._descriptor = self._descriptor, -1
+        descriptor = self._descriptor
+        self._descriptor = -1
         if descriptor >= 0:
             with disk_errors("close", self.path):
                 self._system.close(descriptor)

@@ -50,7 +50,8 @@ class Snapshots:
     """The folder of snapshots. All methods are thread-safe and raise DiskError."""
 
     def __init__(self, files: Files, folder: Path) -> None:
-        self.files, self.folder = files, folder
+        self.files = files
+        self.folder = folder
         self._writer_numbers = itertools.count(1)
         self._removing = threading.Lock()
         self._being_read: list[bytes] = []
@@ -136,7 +137,8 @@ class SnapshotWriter:
     """Writes a snapshot to a temporary file. Used by one thread at a time. All methods raise DiskError."""
 
     def __init__(self, snapshots: Snapshots, path: Path) -> None:
-        self._snapshots, self._file = snapshots, snapshots.files.create(path)
+        self._snapshots = snapshots
+        self._file = snapshots.files.create(path)
         self._sum = hashlib.sha256()
         self.size = 0
         """The number of bytes written so far."""
@@ -153,7 +155,8 @@ class SnapshotWriter:
     def finish(self, index: int) -> bytes:
         """Make the snapshot of the state after the entry at `index` durable; return its name."""
         with self._lock:
-            name, snapshots = snapshot_name(index, self._sum.hexdigest()), self._snapshots
+            name = snapshot_name(index, self._sum.hexdigest())
+            snapshots = self._snapshots
             self._file.sync()
             self._file.close()
             snapshots.files.rename(self._file.path, snapshots.path(name))

@@ -136,7 +136,8 @@ def encode_position(position: Position) -> bytes:
 
 def decode_position(encoded: bytes) -> Position | None:
     """Return the position; None if it is damaged."""
-    packed, checksum = encoded[: POSITION.size], encoded[POSITION.size :]
+    packed = encoded[: POSITION.size]
+    checksum = encoded[POSITION.size :]
     if len(packed) != POSITION.size or checksum != CHECKSUM.pack(zlib.crc32(packed)):
         return None
     return Position(*POSITION.unpack(packed))
@@ -193,7 +194,8 @@ class SegmentHeader(Value, frozen=True):
     hard: HardState
 
     def encoded(self) -> bytes:
-        return encode_record(RecordKind.SEGMENT_HEADER, ENCODER.encode(self), 0)[0]
+        record, _ = encode_record(RecordKind.SEGMENT_HEADER, ENCODER.encode(self), previous=0)
+        return record
 
 
 PERSIST_DECODER: msgspec.msgpack.Decoder[Persist] = msgspec.msgpack.Decoder(Persist)
@@ -222,7 +224,8 @@ class Replay:
         self.hard = after
 
     def state(self) -> DurableState:
-        hard, entries = self.hard, tuple(self._entries)
+        hard = self.hard
+        entries = tuple(self._entries)
         self._entries.clear()
         write = Persist(hard.current_term, hard.voted_for, self._state.log.last_index + 1, entries)
         self._state = persisted(self._state, write)
@@ -256,7 +259,9 @@ class RecoveredLog:
     """
 
     def __init__(self, files: Files, folder: Path, identity: Identity, synced: Position) -> None:
-        self._files, self._identity, self._synced = files, identity, synced
+        self._files = files
+        self._identity = identity
+        self._synced = synced
         self.segments: list[Segment] = []
         self.end = Position(0, 0, 0, 0)
         self.truncated_bytes = 0
@@ -269,7 +274,8 @@ class RecoveredLog:
         self._replay = Replay(HardState())
         for number in numbers:
             data = self._read_segment(number, segment_path(folder, number), is_last=number == numbers[-1])
-        self.hard, self.durable = self._replay.hard, self._replay.state()
+        self.hard = self._replay.hard
+        self.durable = self._replay.state()
         if any(entry is MISSING_ENTRY for entry in self.durable.log.entries):
             missing = segment_path(folder, numbers[0] - 1)
             raise damaged(missing, 0, "the segment is missing, and no snapshot covers its entries")
@@ -337,7 +343,8 @@ class RecoveredLog:
                 raise self._invalid_header(number, path, f"inconsistent segment header: {header.hard}")
             self._replay = Replay(header.hard)
             self.end = Position(header.first_record - 1, 0, 0, header.previous_checksum)
-        record, checksum = self.end.record, self.end.checksum
+        record = self.end.record
+        checksum = self.end.checksum
         expected = SegmentHeader(FORMAT, self._identity, number, record + 1, checksum, self._replay.hard)
         if header != expected:
             differences = ", ".join(
@@ -396,7 +403,10 @@ class WriteAheadLog:
 
     def __init__(self, files: Files, folder: Path, synced: Path, identity: Identity) -> None:
         """Read the log. Nothing is changed before `repair`."""
-        self._files, self._folder, self._identity, self._synced_path = files, folder, identity, synced
+        self._files = files
+        self._folder = folder
+        self._identity = identity
+        self._synced_path = synced
         if synced.name not in files.names(synced.parent):
             raise damaged(synced, 0, "the file is missing")
         position = decode_position(files.read(synced))
@@ -418,8 +428,10 @@ class WriteAheadLog:
         Records after the synced position are written again: if an earlier fsync failed, they may exist only in the page
         cache.
         """
-        found, path = self.recovered, self._segments[-1].path
-        self._segment, self._synced_file = self._open(path), self._open(self._synced_path)
+        found = self.recovered
+        path = self._segments[-1].path
+        self._segment = self._open(path)
+        self._synced_file = self._open(self._synced_path)
         if found.truncated_bytes:
             self._segment.truncate(found.end.offset)
         self._segment.write(found.unsynced, found.end.offset - len(found.unsynced))
@@ -471,18 +483,20 @@ class WriteAheadLog:
 
     def _begin_segment(self) -> None:
         """Start a new segment. All earlier ones are durable."""
-        record, number, _, checksum = self._end
-        path = segment_path(self._folder, number + 1)
-        header = SegmentHeader(FORMAT, self._identity, number + 1, record + 1, checksum, self.hard).encoded()
+        end = self._end
+        number = end.segment + 1
+        path = segment_path(self._folder, number)
+        header = SegmentHeader(FORMAT, self._identity, number, end.record + 1, end.checksum, self.hard).encoded()
         self._files.replace(path, header)
         self._open_files.remove(self._segment)
         self._segment.close()
         self._segment = self._open(path)
-        self._segments.append(Segment(number + 1, path, self.hard.last_index))
-        self._end = Position(record, number + 1, len(header), checksum)
+        self._segments.append(Segment(number, path, self.hard.last_index))
+        self._end = Position(end.record, number, len(header), end.checksum)
 
     @property
     def has_obsolete_segment(self) -> bool:
+        """Whether the snapshot covers the oldest segment. The header of the second one says where that ends."""
         return any(second.last_index <= self.hard.snapshot.last_included_index for second in self._segments[1:2])
 
     def discard(self, max_bytes: float = math.inf) -> None:

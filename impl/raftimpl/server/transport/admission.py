@@ -18,7 +18,8 @@ from raftimpl.server.storage.data_dir import Members
 from raftimpl.server.transport.protocol import DistrustedError, Handshake, PeerError, RemovedPeerError
 from raftimpl.store.requests import Member
 
-MAX_CLAIMED_URLS = 4
+MAX_ANNOUNCED_URLS = 4
+"""URLs in a handshake that this server tries. It connects to each of them."""
 
 
 def name_of(member: Member) -> str:
@@ -52,16 +53,16 @@ def expected_sender(handshake: Handshake, known: Member | None, is_leaderless: b
     """Return the sender of a handshake, with the URLs at which it may confirm the connection, the known ones first.
 
     A server with a leader trusts its own knowledge: the leader will tell it all changes. Without a leader, the sender
-    may be the only one that can, so the server also tries the URLs that the sender claims. This is the exception,
-    because any machine can make such a claim, unless peers need certificates.
+    may be the only one that can, so the server also tries the URLs that the sender announces. This is the exception,
+    because any machine can announce such URLs, unless peers need certificates.
     """
-    claimed = handshake.member
-    if claimed is None or not is_leaderless:
+    announced = handshake.member
+    if announced is None or not is_leaderless:
         if known is None:
             raise PeerError(f"server {handshake.sender} is not known as a member yet")
         return known
-    urls = (*(known.peer_urls if known else ()), *claimed.peer_urls[:MAX_CLAIMED_URLS])
-    return replace(known or claimed, number=handshake.sender, peer_urls=tuple(dict.fromkeys(urls)))
+    urls = (*(known.peer_urls if known else ()), *announced.peer_urls[:MAX_ANNOUNCED_URLS])
+    return replace(known or announced, number=handshake.sender, peer_urls=tuple(dict.fromkeys(urls)))
 
 
 # Servers with an empty data folder. `seen` are the servers that have connected to this one, or written to the log.

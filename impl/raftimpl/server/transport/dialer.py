@@ -163,7 +163,8 @@ class Dialer:
         reasons = []
         try:
             for url, answer in answers.items():
-                if not (refusal := (await answer).refusal):
+                refusal = (await answer).refusal
+                if not refusal:
                     return url
                 reasons.append(f"{name_of(sender)} at {url} does not confirm this connection: {refusal}")
         finally:
@@ -204,7 +205,7 @@ async def shake_hands(
     try:
         detect_broken_network(writer)
         protocol.write_frame(writer, ENCODER.encode(handshake))
-        encoded = await protocol.read_frame(reader, longest=protocol.MAX_HANDSHAKE_BYTES)
+        encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
         return reader, writer, protocol.decode_answer(encoded)
     except BaseException:
         writer.close()
@@ -228,7 +229,8 @@ class Link:
     """A connection for messages to one server. It is opened again whenever it ends."""
 
     def __init__(self, dialer: Dialer, peer: int) -> None:
-        self._dialer, self._peer = dialer, peer
+        self._dialer = dialer
+        self._peer = peer
         self._writer: asyncio.StreamWriter | None = None
         self.task = asyncio.get_running_loop().create_task(self._keep_connected())
 
@@ -240,18 +242,22 @@ class Link:
 
     async def _keep_connected(self) -> None:
         now = asyncio.get_running_loop().time
-        delay, last_error, next_log = MIN_RETRY_DELAY_S, "", 0.0
+        delay = MIN_RETRY_DELAY_S
+        last_error = ""
+        next_log = 0.0
         while member := self._dialer.peers.get(self._peer):
             peer = name_of(member)
             try:
                 reader, self._writer = await self._dialer.dial(self._peer)
                 logger.info("connected to a server", peer=peer)
-                delay, last_error = MIN_RETRY_DELAY_S, ""
+                delay = MIN_RETRY_DELAY_S
+                last_error = ""
                 await reader.read(1)  # returns when the connection ends
             except protocol.NO_CONNECTION as failure:
                 error = str(failure) or type(failure).__name__
                 if error != last_error or now() >= next_log:
-                    last_error, next_log = error, now() + REPEATED_LOG_INTERVAL_S
+                    last_error = error
+                    next_log = now() + REPEATED_LOG_INTERVAL_S
                     logger.warning("cannot connect to a server", peer=peer, urls=sorted(member.peer_urls), error=error)
             finally:
                 if self._writer is not None:

@@ -166,16 +166,16 @@ def write_frame(writer: asyncio.StreamWriter, payload: bytes) -> None:
 
 
 async def read_frame(
-    reader: asyncio.StreamReader, progress: Callable[[], None] | None = None, longest: int = MAX_FRAME_BYTES
+    reader: asyncio.StreamReader, progress: Callable[[], None] | None = None, max_bytes: int = MAX_FRAME_BYTES
 ) -> bytes | bytearray:
-    """Return the next frame, of at most `longest` bytes; `progress` is called for every piece of a long one.
+    """Return the next frame, of at most `max_bytes` bytes; `progress` is called for every piece of a long one.
 
     Memory is allocated only for received bytes. Raises EOFError if the connection ends, FrameError for an invalid
     frame.
     """
     length = int.from_bytes(await reader.readexactly(4))
-    if length > longest:
-        raise FrameError(f"a frame of {length} bytes: expected at most {longest}")
+    if length > max_bytes:
+        raise FrameError(f"a frame of {length} bytes: expected at most {max_bytes}")
     if length <= PIECE_BYTES:
         return await reader.readexactly(length)
     frame = bytearray()

@@ -67,7 +67,8 @@ class Acceptor:
         tls: ssl.SSLContext | None,
         listener: type[Listener],
     ) -> None:
-        self._serve, self._tls = serve, tls
+        self._serve = serve
+        self._tls = tls
         self._listener = listener(self._accept, "cannot accept connections from other servers")
         self.start = self._listener.start
         self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
@@ -137,7 +138,9 @@ class TcpTransport:
     def __init__(
         self, dialer: Dialer, folder: Folder, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
     ) -> None:
-        self._dialer, self._folder, self._names = dialer, folder, dialer.names
+        self._dialer = dialer
+        self._folder = folder
+        self._names = dialer.names
         self._acceptor = Acceptor(self.serve, tls, listener)
         self.listen = self._acceptor.listen
         self.client_urls: dict[int, tuple[str, ...]] = {}
@@ -145,9 +148,10 @@ class TcpTransport:
         self._links: dict[int, Link] = {}
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
+        """The tasks that receive, by sender and purpose: "messages" or "snapshot"."""
         # One for each server: the rate limit of one must not hide another one's warnings.
         self._warn_refused = defaultdict[str, RateLimitedWarning](lambda: RateLimitedWarning("refused a connection"))
-        self._warn_wrong = defaultdict[int, RateLimitedWarning](
+        self._warn_invalid = defaultdict[int, RateLimitedWarning](
             lambda: RateLimitedWarning("a server has sent an invalid message; its connection is closed")
         )
 
@@ -175,8 +179,9 @@ class TcpTransport:
             self._links[peer] = Link(self._dialer, peer)
 
     def refuse(self, sender: int, reason: str) -> None:
-        self._warn_wrong[sender](peer=self._names[sender], reason=reason)
-        if task := self._incoming.get((sender, "messages")):
+        self._warn_invalid[sender](peer=self._names[sender], reason=reason)
+        task = self._incoming.get((sender, "messages"))
+        if task:
             task.cancel()
 
     def is_connected(self, peer: int) -> bool:
@@ -231,7 +236,7 @@ class TcpTransport:
         Raises PeerError, with the reason, if the snapshot is refused.
         """
         async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
-            refused = await protocol.read_frame(reader, longest=protocol.MAX_HANDSHAKE_BYTES)
+            refused = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
         if refused:
             raise protocol.PeerError(refused.decode(errors="replace"))
         self.node.heard_from(to)
@@ -251,7 +256,7 @@ class TcpTransport:
             async with asyncio.timeout(timeout_s):
                 reader, writer = await self._dialer.dial(to, **purpose)
                 with closing(writer):
-                    encoded = await protocol.read_frame(reader, longest=protocol.MAX_HANDSHAKE_BYTES)
+                    encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
             return protocol.decode_seconds(encoded)
         except protocol.NO_CONNECTION:
             return None
@@ -286,7 +291,8 @@ class TcpTransport:
         """End the server's earlier connection for the same purpose: the server has given it up."""
         task = asyncio.current_task()
         assert task is not None
-        if earlier := self._incoming.get((sender, purpose)):
+        earlier = self._incoming.get((sender, purpose))
+        if earlier:
             earlier.cancel()
         self._incoming[sender, purpose] = task
         self._acceptor.identify(task)
@@ -300,7 +306,7 @@ class TcpTransport:
         """Answer a handshake; return it if the connection is accepted."""
         peer = "unknown"
         async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
-            encoded = await protocol.read_frame(reader, longest=protocol.MAX_HANDSHAKE_BYTES)
+            encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
             try:
                 with suppress(MalformedInputError):
                     peer = self._names.get(protocol.decode_version(encoded).sender, peer)
@@ -321,7 +327,8 @@ class TcpTransport:
                 raise protocol.PeerError(f"{own.me.name} does not reach a quorum")
             identity = admission.admit_joiner(handshake.joins_at, own, self.roster, self._seen_servers())
             return protocol.HandshakeAnswer(admission=identity)
-        if founder := handshake.founder:
+        founder = handshake.founder
+        if founder:
             admission.require_new_founder(founder, handshake.cluster_id, own, self.roster, self._seen_servers())
             return protocol.HandshakeAnswer()
         admission.require_same_cluster(handshake, own, self.roster)
@@ -373,7 +380,7 @@ class TcpTransport:
                 while not self.node.has_capacity:
                     await asyncio.sleep(MIN_RETRY_DELAY_S)
         except MalformedInputError as error:
-            self._warn_wrong[sender](peer=self._names[sender], reason=str(error))
+            self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
         finally:
             if self._incoming.get((sender, "messages")) is asyncio.current_task():
                 self.node.disconnected(sender)
@@ -393,7 +400,7 @@ class TcpTransport:
             protocol.write_frame(writer, b"")
 
         async def chunks() -> AsyncIterator[bytes]:
-            while chunk := await protocol.read_frame(reader, longest=CHUNK_BYTES):
+            while chunk := await protocol.read_frame(reader, max_bytes=CHUNK_BYTES):
                 yield bytes(chunk)
                 acknowledge()
                 await writer.drain()
@@ -413,7 +420,7 @@ class TcpTransport:
             if installed is None or (installed.content, installed.last_included_index) != (name, snapshot_index(name)):
                 raise MalformedInputError(f"the message after snapshot {name.decode()} does not install it")
         except MalformedInputError as error:
-            self._warn_wrong[sender](peer=self._names[sender], reason=str(error))
+            self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
             protocol.write_frame(writer, str(error).encode()[: protocol.MAX_HANDSHAKE_BYTES])
             return
         self.node.receive(sender, message, received.clock, machine)

@@ -6,7 +6,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Any
 
-from raftimpl.etcd.wire.tls import ClientTls as TlsFiles
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.server.config.options import ConfigurationError, ServerConfiguration
 from raftimpl.server.transport.protocol import PeerError
 
@@ -24,7 +24,8 @@ def files_of(configuration: ServerConfiguration) -> list[tuple[str, TlsFiles]]:
 def require_usable(configuration: ServerConfiguration) -> None:
     """Raise ConfigurationError, naming the options, unless all TLS files are usable."""
     for prefix, files in files_of(configuration):
-        cert, key = f"--{prefix}cert-file {files.cert}", f"--{prefix}key-file {files.key}"
+        cert = f"--{prefix}cert-file {files.cert}"
+        key = f"--{prefix}key-file {files.key}"
         require_certificates(cert, files.cert)
         try:
             files.key.read_bytes()  # for the OSError: OpenSSL's errors do not name the cause
@@ -62,12 +63,14 @@ def warnings(configuration: ServerConfiguration) -> Iterator[str]:
 
 def is_expired(files: TlsFiles) -> bool:
     """Return whether a certificate has expired, as found by a handshake within this process."""
-    server, client = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    client = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     server.load_cert_chain(files.cert, files.key)
     client.load_verify_locations(files.cert)
     client.verify_flags |= ssl.VerifyFlags.VERIFY_X509_PARTIAL_CHAIN
     client.check_hostname = False
-    to_server, to_client = ssl.MemoryBIO(), ssl.MemoryBIO()
+    to_server = ssl.MemoryBIO()
+    to_client = ssl.MemoryBIO()
     ends = client.wrap_bio(to_client, to_server), server.wrap_bio(to_server, to_client, server_side=True)
     try:
         for end in (*ends, *ends):
@@ -100,7 +103,8 @@ def matches_host(name: str, host: str) -> bool:
     try:
         return ip_address(name) == ip_address(host)
     except ValueError:
-        name, host = name.lower(), host.lower()
+        name = name.lower()
+        host = host.lower()
         return name == host or (name.startswith("*.") and name[2:] == host.partition(".")[2])
 
 

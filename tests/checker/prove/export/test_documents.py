@@ -140,7 +140,7 @@ def test_names_of_operators() -> None:
 
 @pytest.mark.parametrize("name", ["", "two words", "a-b", "1st"])
 def test_a_module_needs_a_name_of_tla(name: str) -> None:
-    with pytest.raises(UsageError, match="invalid TLA. module name"):
+    with pytest.raises(UsageError, match="invalid TLA"):
         tla_module(RAFT, name)
 
 

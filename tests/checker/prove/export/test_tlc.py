@@ -97,7 +97,7 @@ needs_tlc = pytest.mark.skipif("TLA2TOOLS" not in os.environ, reason="TLA2TOOLS,
 
 
 def tlc(specification: Specification, model: TlcModel, folder: Path) -> str:
-    """Execution TLC; return what it prints."""
+    """Run TLC; return what it prints."""
     (folder / "Raft.tla").write_text(tla_module(specification), encoding="utf-8")
     (folder / "Raft.cfg").write_text(tla_config(specification, model), encoding="utf-8")
     command = ["java", "-cp", os.environ["TLA2TOOLS"], "tlc2.TLC", "-config", "Raft.cfg", "Raft.tla"]

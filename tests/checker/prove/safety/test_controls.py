@@ -36,7 +36,7 @@ def sizes_of(mutant: Mutant) -> Sequence[UniverseSize]:
 
 @cache
 def search_in(size: UniverseSize) -> FiniteSearch:
-    """Return the search for all mutants: their propositions are the same, and the obligations have the changed actions."""
+    """Return the search for all mutants: they have the same properties, and the obligations have their actions."""
     return FiniteSearch(RAFT, size)
 
 

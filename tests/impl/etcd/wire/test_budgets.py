@@ -9,9 +9,9 @@ import pytest
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.http2 import budgets
 from raftimpl.http2 import frames as h2
-from raftimpl.http2.budgets import Budget, BudgetExceededError, Rate, TokenBucket, Turns
+from raftimpl.http2.budgets import BudgetExceededError, BudgetName, Rate, TokenBucket, Turns
 from raftimpl.http2.frames import PREFACE, ErrorCode, Setting, frame, settings, window_update
-from raftimpl.http2.protocol import Event, Http2Protocol
+from raftimpl.http2.protocol import Http2Event, Http2Protocol
 from raftimpl.store.requests import Put
 from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.wire.test_client_port import GET, START, call, code_of, ends, frames, request, talk
@@ -24,26 +24,26 @@ PUT = rpc.PutRequest(key=b"a", value=bytes(50))
 BEGIN = request(GET, flags=h2.END_HEADERS)
 
 FLOODS = [
-    (PING * 30, Budget.CONTROL_FRAMES),
-    (settings({}) * 30, Budget.CONTROL_FRAMES),
-    (frame(h2.PRIORITY, 0, 9, bytes(5)) * 30, Budget.CONTROL_FRAMES),
-    (frame(99, 0, 0) * 30, Budget.CONTROL_FRAMES),
-    (BEGIN + frame(h2.DATA, 0, 1) * 30, Budget.CONTROL_FRAMES),
-    (BEGIN + window_update(1, 1) * 30, Budget.CONTROL_FRAMES),
-    (b"".join(call(id, b"KV/Put", PUT) + h2.reset(id, CANCEL) for id in range(1, 60, 2)), Budget.ABANDONED_CALLS),
+    (PING * 30, BudgetName.CONTROL_FRAMES),
+    (settings({}) * 30, BudgetName.CONTROL_FRAMES),
+    (frame(h2.PRIORITY, 0, 9, bytes(5)) * 30, BudgetName.CONTROL_FRAMES),
+    (frame(99, 0, 0) * 30, BudgetName.CONTROL_FRAMES),
+    (BEGIN + frame(h2.DATA, 0, 1) * 30, BudgetName.CONTROL_FRAMES),
+    (BEGIN + window_update(1, 1) * 30, BudgetName.CONTROL_FRAMES),
+    (b"".join(call(id, b"KV/Put", PUT) + h2.reset(id, CANCEL) for id in range(1, 60, 2)), BudgetName.ABANDONED_CALLS),
     (b"".join(request(GET, id, h2.END_HEADERS) + window_update(id, 0) for id in range(1, 60, 2)),
-     Budget.ABANDONED_CALLS),
-    (b"".join(request(GET[:2], id) for id in range(1, 60, 2)), Budget.ABANDONED_CALLS),
-    (request(GET + [(b"a", b"b")] * 300), Budget.HEADERS),
-    (frame(h2.HEADERS, h2.END_HEADERS, 1, b"\x82" * 6000), Budget.HEADERS),
-    (request(GET, flags=0) + frame(h2.CONTINUATION, 0, 1, bytes(16_000)) * 5, Budget.HEADERS),
+     BudgetName.ABANDONED_CALLS),
+    (b"".join(request(GET[:2], id) for id in range(1, 60, 2)), BudgetName.ABANDONED_CALLS),
+    (request(GET + [(b"a", b"b")] * 300), BudgetName.HEADERS),
+    (frame(h2.HEADERS, h2.END_HEADERS, 1, b"\x82" * 6000), BudgetName.HEADERS),
+    (request(GET, flags=0) + frame(h2.CONTINUATION, 0, 1, bytes(16_000)) * 5, BudgetName.HEADERS),
 ]  # fmt: skip
 
 
 @pytest.fixture
 def small_rates(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(budgets, "CONTROL_FRAMES", Rate(Budget.CONTROL_FRAMES, 20, 0, 10))
-    monkeypatch.setattr(budgets, "ABANDONED_CALLS", Rate(Budget.ABANDONED_CALLS, 10, 0, 1))
+    monkeypatch.setattr(budgets, "CONTROL_FRAMES", Rate(BudgetName.CONTROL_FRAMES, 20, 0, 10))
+    monkeypatch.setattr(budgets, "ABANDONED_CALLS", Rate(BudgetName.ABANDONED_CALLS, 10, 0, 1))
 
 
 def go_away(data: bytes) -> tuple[int, str] | None:
@@ -56,7 +56,7 @@ def go_away(data: bytes) -> tuple[int, str] | None:
 
 @pytest.mark.usefixtures("small_rates")
 @pytest.mark.parametrize(("data", "budget"), FLOODS, ids=lambda value: repr(value)[:40])
-def test_a_flood_ends_the_connection_and_is_counted(data: bytes, budget: Budget) -> None:
+def test_a_flood_ends_the_connection_and_is_counted(data: bytes, budget: BudgetName) -> None:
     async def scenario(one: Served) -> None:
         answer = go_away(await talk(one.port, START + data, enough=go_away))
         assert answer is not None
@@ -64,7 +64,7 @@ def test_a_flood_ends_the_connection_and_is_counted(data: bytes, budget: Budget)
         assert answer[1].startswith(f"{budget}: more than ")
         _, metrics = await one.http("GET", "/metrics")
         assert f'raftproof_client_budget_exceeded_total{{budget="{budget}"}} 1.0' in metrics
-        assert metrics.count("budget_exceeded_total{") == len(Budget)
+        assert metrics.count("budget_exceeded_total{") == len(BudgetName)
 
     run(scenario)
 
@@ -85,7 +85,7 @@ def test_a_client_that_gets_responses_may_send_control_frames() -> None:
 def test_tokens_come_back_with_time_and_responses(monkeypatch: pytest.MonkeyPatch) -> None:
     now = 0.0
     monkeypatch.setattr(budgets, "monotonic", lambda: now)
-    bucket = TokenBucket(Rate(Budget.CONTROL_FRAMES, burst=4, per_second=2, per_response=3))
+    bucket = TokenBucket(Rate(BudgetName.CONTROL_FRAMES, burst=4, per_second=2, per_response=3))
     bucket.take(0, 4)
     with pytest.raises(BudgetExceededError, match="control_frames: more than 4, and 2 a second"):
         bucket.take(0)
@@ -117,7 +117,7 @@ def test_a_call_for_which_there_is_no_memory_is_refused(monkeypatch: pytest.Monk
         assert resets[0] == (5, ErrorCode.REFUSED_STREAM.to_bytes(4, "big"))
         assert {id for id, _ in resets} == {5}
         assert one.backend.store.revision == 2
-        assert one.server._connections.budgets.exceeded[Budget.REQUEST_BYTES] == 1
+        assert one.server._connections.budgets.exceeded[BudgetName.REQUEST_BYTES] == 1
         await eventually(lambda: one.server._connections.budgets.request_bytes == 0)
 
     run(scenario)
@@ -169,7 +169,7 @@ def test_a_request_must_arrive_in_time(
         except TimeoutError:
             assert code is None
         assert code_of(received) == code
-        assert one.server._connections.budgets.exceeded[Budget.REQUEST_TIME] == (code is not None)
+        assert one.server._connections.budgets.exceeded[BudgetName.REQUEST_TIME] == (code is not None)
         writer.close()
 
     monkeypatch.setattr("raftimpl.http2.budgets.REQUEST_TIMEOUT_S", 0.1)
@@ -194,7 +194,7 @@ def test_responses_that_nobody_reads_do_not_fill_the_memory(monkeypatch: pytest.
         assert b"etcdserver: too many requests" in answer
         await one.put(b"small")
         await eventually(lambda: shared.response_bytes < 1_000_000)
-        assert 0 < shared.exceeded[Budget.ALL_RESPONSE_BYTES] <= 2
+        assert 0 < shared.exceeded[BudgetName.ALL_RESPONSE_BYTES] <= 2
         wide = START + settings({Setting.INITIAL_WINDOW_SIZE: 2**30}) + window_update(0, 2**30)
         assert sum(sizes(await talk(one.port, wide + read, enough=ends))) > 600_000
         for _, writer in stalled:
@@ -210,7 +210,7 @@ def test_connections_take_turns() -> None:
         turns: list[int] = []
         events = Http2Protocol.events
 
-        def counted(self: Http2Protocol) -> Iterator[Event]:
+        def counted(self: Http2Protocol) -> Iterator[Http2Event]:
             turns.append(id(self))
             return events(self)
 

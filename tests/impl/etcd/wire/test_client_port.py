@@ -22,7 +22,7 @@ from hypothesis import strategies as st
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire.connections import ProtocolSniffer
-from raftimpl.etcd.wire.tls import ClientTls
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.http2 import frames as h2
 from raftimpl.http2.budgets import MAX_BODY_BYTES
 from raftimpl.http2.frames import PREFACE, Setting, frame, settings
@@ -438,7 +438,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.mark.parametrize("mutual", [False, True])
 def test_tls(certificates: Path, mutual: bool) -> None:
-    tls = ClientTls(
+    tls = TlsFiles(
         certificates / "server.crt", certificates / "server.key", certificates / "ca.crt" if mutual else None
     )
 
@@ -480,7 +480,7 @@ def test_over_tls_a_client_of_both_protocols_gets_http_2(certificates: Path) -> 
     curl = shutil.which("curl")
     if curl is None:
         pytest.skip("curl is not installed")
-    tls = ClientTls(certificates / "server.crt", certificates / "server.key")
+    tls = TlsFiles(certificates / "server.crt", certificates / "server.key")
 
     async def scenario() -> None:
         async with served(tls=tls) as one:
@@ -496,7 +496,7 @@ def test_over_tls_a_client_of_both_protocols_gets_http_2(certificates: Path) -> 
 
 def test_a_certificate_that_is_none(tmp_path: Path) -> None:
     (tmp_path / "a").write_text("nothing")
-    server = ApiServer(LocalBackend(), [("127.0.0.1", 0)], ClientTls(tmp_path / "a", tmp_path / "a"))
+    server = ApiServer(LocalBackend(), [("127.0.0.1", 0)], TlsFiles(tmp_path / "a", tmp_path / "a"))
     with pytest.raises(OSError, match="PEM"):
         asyncio.run(server.start())
 

@@ -19,7 +19,7 @@ from raftimpl.etcd import failures
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.wire import listener
-from raftimpl.etcd.wire.tls import ClientTls
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.http2 import frames as h2
 from raftimpl.http2.frames import PREFACE, settings
 from raftimpl.http2.headers import HeaderDecoder
@@ -48,10 +48,10 @@ async def is_closed(reader: asyncio.StreamReader, seconds: float = 5) -> bool:
 
 
 def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(failures, "WARNING_INTERVAL", 1000.0)
+    monkeypatch.setattr(failures, "WARNING_INTERVAL_S", 1000.0)
 
     async def scenario(one: Served) -> None:
-        one.server._connections.most = MOST
+        one.server._connections.max_connections = MOST
         opened = [await asyncio.open_connection("127.0.0.1", one.port) for _ in range(MOST)]
         await eventually(lambda: len(one.server._connections) == MOST)
         for _ in range(20):
@@ -76,7 +76,7 @@ def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) 
 
 def test_a_server_is_left_descriptors_of_its_own() -> None:
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    assert limit == resource.RLIM_INFINITY or ApiServer(LocalBackend(), [])._connections.most == limit - 150
+    assert limit == resource.RLIM_INFINITY or ApiServer(LocalBackend(), [])._connections.max_connections == limit - 150
 
 
 def test_when_the_system_has_no_descriptor_the_server_waits_for_one(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -181,7 +181,7 @@ def test_a_slow_answer_and_a_quiet_connection_of_http_2_are_waited_for(monkeypat
 
 @pytest.mark.parametrize("client", ["none", "foreign", "no TLS"])
 def test_a_handshake_that_fails_is_told(certificates: Path, tmp_path: Path, client: str) -> None:
-    tls = ClientTls(certificates / "server.crt", certificates / "server.key", certificates / "ca.crt")
+    tls = TlsFiles(certificates / "server.crt", certificates / "server.key", certificates / "ca.crt")
     make = ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-keyout", "client.key", "-out", "client.crt",
             "-subj", "/CN=foreign"]  # fmt: skip
     if client == "foreign":

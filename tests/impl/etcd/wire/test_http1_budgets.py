@@ -8,9 +8,9 @@ from weakref import ref
 
 import pytest
 
-from raftimpl.etcd.wire.http_server import HttpConnection, Request, Response
+from raftimpl.etcd.wire.http_server import HttpConnection, HttpRequest, HttpResponse
 from raftimpl.http2 import budgets
-from raftimpl.http2.budgets import Budget, SharedBudgets
+from raftimpl.http2.budgets import BudgetName, SharedBudgets
 
 MIB = budgets.MIB
 
@@ -51,8 +51,8 @@ class Server:
         self.open: set[HttpConnection] = set()
         self.shared = SharedBudgets(lambda: self.open)
 
-    async def answer(self, request: Request) -> Response:
-        return Response(200, self.body)
+    async def answer(self, request: HttpRequest) -> HttpResponse:
+        return HttpResponse(200, self.body)
 
     def connect(self) -> tuple[Any, HttpConnection]:
         client, connection = Client(), HttpConnection(self.answer, self.open, self.shared)
@@ -81,7 +81,7 @@ def test_the_largest_incomplete_body_is_refused(monkeypatch: pytest.MonkeyPatch)
         await until(lambda: any(client.is_closed for client, _ in clients))
         assert [client.is_closed for client, _ in clients] == [False, True, False]
         assert clients[1][0].written.startswith(b"HTTP/1.1 503 ")
-        assert server.shared.exceeded[Budget.ALL_REQUEST_BYTES] == 1
+        assert server.shared.exceeded[BudgetName.ALL_REQUEST_BYTES] == 1
         assert server.shared.request_bytes == 2 * MIB
         for _, connection in clients:
             connection.connection_lost(None)
@@ -104,7 +104,7 @@ def test_responses_that_nobody_reads(monkeypatch: pytest.MonkeyPatch) -> None:
         await until(lambda: bool(late.written) and stalled.is_closed)
         assert late.written.startswith(b"HTTP/1.1 429 ")
         assert stalled.is_closed
-        assert server.shared.exceeded[Budget.ALL_RESPONSE_BYTES] == 1
+        assert server.shared.exceeded[BudgetName.ALL_RESPONSE_BYTES] == 1
         first.connection_lost(None)
         assert server.shared.response_bytes == 0
 
@@ -133,7 +133,7 @@ def test_a_lost_connection_frees_its_request_at_once(is_refused: bool) -> None:
         connection.data_received(post(3 * MIB) + bytes(MIB))
         await until(lambda: server.shared.request_bytes == MIB)
         if is_refused:
-            connection.shut_down(budgets.BudgetExceededError(Budget.ALL_REQUEST_BYTES, "0 MiB"))
+            connection.shut_down(budgets.BudgetExceededError(BudgetName.ALL_REQUEST_BYTES, "0 MiB"))
             assert client.is_closed
         connection.connection_lost(None)
         remains = ref(connection)

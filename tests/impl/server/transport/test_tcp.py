@@ -11,7 +11,7 @@ from structlog.testing import capture_logs
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import AppendEntries, Entry, InstallSnapshot, Message, RequestVote, Snapshot
-from raftimpl.etcd.wire.tls import ClientTls as TlsFiles
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.server.errors import DiskError
 from raftimpl.server.storage.data_dir import Members
 from raftimpl.server.storage.snapshots import snapshot_name

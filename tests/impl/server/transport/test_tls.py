@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from raftimpl.core.types import RequestVote
-from raftimpl.etcd.wire.tls import ClientTls as TlsFiles
+from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.server.config.options import tls_files
 from raftimpl.server.transport import tls
 from raftimpl.server.transport.protocol import PeerError

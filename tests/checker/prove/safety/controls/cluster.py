@@ -35,7 +35,7 @@ def functions_of(formula: Expression) -> set[Function]:
 
 
 def broken_by_last_step(run: Execution, propositions: Iterable[Proposition]) -> list[str]:
-    """Return the names of the propositions that are false now, of those that mention a function that the last step changed.
+    """Return the names of the false propositions, of those that mention a function that the last step changed.
 
     The others are as true as before the step.
     """
