@@ -8,7 +8,7 @@ from contextlib import suppress
 import grpc
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.wire.grpc_calls import Call
+from raftimpl.etcd.wire.grpc_calls import GrpcCall
 from raftimpl.etcd.wire.http_server import PageRequest
 from raftimpl.http2.protocol import Stream
 from tests.impl.etcd.api_server import Served, eventually, run
@@ -42,7 +42,9 @@ async def end_calls_in_every_way(one: Served) -> None:
 
 def left() -> Counter[str]:
     """Count the calls and streams in memory."""
-    return Counter(type(each).__name__ for each in gc.get_objects() if isinstance(each, Call | PageRequest | Stream))
+    return Counter(
+        type(each).__name__ for each in gc.get_objects() if isinstance(each, GrpcCall | PageRequest | Stream)
+    )
 
 
 def test_ended_calls_are_freed_at_once() -> None:

@@ -61,7 +61,8 @@ def test_every_obligation_belongs_to_one_theorem() -> None:
 
 def test_the_proof_as_stored() -> None:
     """The stored proofs work as they are, but for a very few: Z3's ways depend on what it was asked before."""
-    stored, proof = load_certificate(), prove_raft(load_certificate())
+    stored = load_certificate()
+    proof = prove_raft()
     assert {outcome.verdict for outcome in proof.outcomes} == {"proved"}
     assert proof.outcomes[-1].name == "Every action happens"
     assert proof.found.keys() == stored.keys()

@@ -1132,7 +1132,7 @@ WhatIsToldIsCommitted ==
           /\ told_commit_term[i][u][t] <= t
           /\ leader_log[told_commit_term[i][u][t]][i].term = u
 
-\* Derived claims. They follow from the invariants in every state, by induction on terms and indexes.
+\* Derived properties. They follow from the invariants in every state, by induction on terms and indexes.
 
 \* The leaders of all later terms have an entry that was committed in a term.
 LeadersHaveWhatIsCommitted ==
