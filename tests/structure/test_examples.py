@@ -25,7 +25,7 @@ from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
 from tests.support.toolchains import etcdctl
 
-DOCUMENTS = [ROOT / "README.md", *sorted((ROOT / "docs").rglob("*.md"))]
+DOCUMENTS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
 PICTURES = ROOT / "docs" / "images"
 BLOCK = re.compile(
     r"(?:^<!-- (?P<note>[^\n]*) -->\n)?^```(?P<kind>sh|python)\n(?P<code>.*?)^```\n"

@@ -4,6 +4,7 @@ import ast
 import importlib
 import subprocess
 import sys
+from collections import Counter
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -158,6 +159,15 @@ def test_functions_and_files_are_small() -> None:
                 docstring = len((ast.get_docstring(node) or "").splitlines())
                 size = (node.end_lineno or node.lineno) - node.lineno + 1 - docstring
                 assert size <= 60, f"{module}: {node.name} has {size} lines"
+
+
+MAX_MODULES = 17
+"""About 15 modules can be read at a glance. A larger folder has parts that want a name."""
+
+
+def test_folders_are_small() -> None:
+    sizes = Counter(path.parent for package in PACKAGES for _, path in paths(package) if path.stem != "__init__")
+    assert {folder: size for folder, size in sizes.items() if size > MAX_MODULES} == {}
 
 
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
