@@ -4,8 +4,8 @@ To add a property, name it here. Then write its check for each tool that can obs
 
 - `raftspec.raft`: a formula that is proved for clusters of any size.
 - `raftimpl.core.checks`: an invariant of one server's steps. Real servers check it, and so does the model checker.
-- `raftproof.raft.properties`: a predicate on a whole cluster and its history, for the model checker.
-- `raftproof.raft.contract`: a clause about the outputs of one step, for the model checker.
+- `raftproof.raft.properties.invariants`: a predicate on a whole cluster and its history, for the model checker.
+- `raftproof.raft.properties.contract`: a clause about the outputs of one step, for the model checker.
 - `raftproof.conformance.trace.properties`: a check of the reported steps of any implementation.
 
 The checks are separate on purpose: each tool sees other data, and a mistake in one check does not blind the others.

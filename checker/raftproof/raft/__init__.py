@@ -1,4 +1,12 @@
-"""Raft for the checker: the implementation as a System, its properties, its mutants."""
+"""Raft for the checker: the implementation as a System, its properties, its mutants.
+
+- The model: `bounds` limits it, `process` runs one server, `system` joins the servers and records their history, and
+  `symmetry` permutes them. `labels` puts their steps into words.
+- `properties`: the invariants, the refinement of the specification, and the witnesses. `selection` finds them by name.
+- Other rules than the core's: `mutants` has known bugs, `rules` loads your own.
+- Ways to check: the `suite` of small explorations with its `suite_results` and its `coverage`; one large exploration in
+  `partitions`; random `walks` with the rates of `simulation`; the table of `fault_tolerance`.
+"""
 
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels

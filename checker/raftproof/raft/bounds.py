@@ -15,29 +15,38 @@ from raftproof.model import Network
 class Bounds:
     """The bounds of a cluster model. Every behaviour within them is explored.
 
-    - servers: cluster size.
-    - terms: the greatest term in which a server may start an election.
-    - entries: client entries appended by all leaders together, without no-ops.
-    - crashes: crashes of servers, each followed by a restart from disk.
-    - reads: linearizable reads that leaders start.
-    - compactions: log compactions after a snapshot of the state machine.
-    - transfers: leadership transfers that leaders start.
-    - quorum_timeouts: step-downs of leaders that do not hear from a quorum.
-    - changes: changes of the configuration that leaders append: a server joins or is removed.
-    - spares: servers that can join; at first they are not members.
-    - heartbeats: heartbeat timeouts of leaders. Leaders send entries and commit indexes immediately, so heartbeats are
-      only needed for repetitions; each one adds many states.
-    - forwarding: clients may ask any server, not just the leader.
-    - learners: changes also make servers learners.
-    - pre_vote: a server starts an election only if it would win (PreVote). Any server may have heard from a leader
-      recently, and then ignores candidates (stickiness).
-    - torn_steps: a crash may also happen between two outputs of one step.
-    - saved_commits: a server may also restart with any commit index that it had before.
-    - batch, batch_bytes: the maximum number of entries in one AppendEntries, and of bytes in their commands.
-    - candidates: term -> the only server that may start an election for it (no entry: any server).
-    - cut: pairs of servers between which no message arrives.
+    Args:
+        servers: Cluster size.
+        terms: The greatest term in which a server may start an election.
+        entries: Client entries appended by all leaders together, without no-ops.
+        crashes: Crashes of servers, each followed by a restart from disk.
+        reads: Linearizable reads that leaders start.
+        compactions: Log compactions after a snapshot of the state machine.
+        transfers: Leadership transfers that leaders start.
+        quorum_timeouts: Step-downs of leaders that do not hear from a quorum.
+        changes: Changes of the configuration that leaders append: a server joins or is removed.
+        spares: Servers that can join; at first they are not members.
+        heartbeats: Heartbeat timeouts of leaders. Leaders send entries and commit indexes immediately, so heartbeats
+            are only needed for repetitions; each one adds many states.
+        forwarding: Clients may ask any server, not just the leader.
+        learners: Changes also make servers learners.
+        pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
+            recently, and then ignores candidates (stickiness).
+        torn_steps: A crash may also happen between two outputs of one step.
+        saved_commits: A server may also restart with any commit index that it had before.
+        batch: The maximum number of entries in one AppendEntries.
+        batch_bytes: The maximum number of bytes in their commands.
+        network: The faults that messages may have.
+        lossy: Whether an unordered or fifo network may lose messages.
+        candidates: For some terms, the only server that may start an election.
+        cut: Pairs of servers between which no message arrives.
 
-    Raises UsageError, naming the bound, for invalid values.
+    Raises:
+        UsageError: A value is invalid. The text names the bound.
+
+    Example:
+        >>> Bounds(servers=5, crashes=1).as_options()
+        '--servers 5 --terms 2 --entries 1 --crashes 1'
     """
 
     servers: int = 3
@@ -138,7 +147,9 @@ class Bounds:
         """
         figures = (self.servers, self.terms, self.entries, self.crashes, self.reads)
         has_more = self.heartbeats or self.compactions or self.transfers or self.quorum_timeouts or self.changes
-        return "/".join(map(str, figures)) + ("+" if has_more else "") + ("*" if self.candidates or self.cut else "")
+        plus = "+" if has_more else ""
+        star = "*" if self.candidates or self.cut else ""
+        return "/".join(map(str, figures)) + plus + star
 
     def as_options(self) -> str:
         """Return the options of `raftproof check` for these bounds."""
@@ -169,15 +180,24 @@ class Bounds:
 NEWER = {"changes", "spares", "learners", "pre_vote", "saved_commits", "batch_bytes"}
 """Bounds that files of earlier versions do not have."""
 
-RANGES = dict.fromkeys(
-    ("entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "quorum_timeouts", "changes"), (0, 9_999)
-) | {
+MAX_COUNT = 9_999
+
+RANGES = {
+    "entries": (0, MAX_COUNT),
+    "crashes": (0, MAX_COUNT),
+    "reads": (0, MAX_COUNT),
+    "heartbeats": (0, MAX_COUNT),
+    "compactions": (0, MAX_COUNT),
+    "transfers": (0, MAX_COUNT),
+    "quorum_timeouts": (0, MAX_COUNT),
+    "changes": (0, MAX_COUNT),
     "servers": (1, MAX_SERVERS),
     "spares": (0, MAX_SERVERS),
-    "terms": (1, 9_999),
+    "terms": (1, MAX_COUNT),
     "batch": (1, 99),
     "batch_bytes": (1, MAX_APPEND_BYTES),
 }
+"""The least and the greatest value of each number."""
 
 
 def option_text(name: str, value: Any) -> str:

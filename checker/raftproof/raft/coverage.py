@@ -42,13 +42,14 @@ OPTIONS = {
 
 
 class Gap(NamedTuple):
-    """A rule that never ran, or a branch of one, from `line` on. `options` lead there; empty if none are known."""
+    """A rule that never ran, or a branch of one, from `line` on."""
 
     rule: str
     file: str
     line: int
     is_whole_rule: bool
     options: str
+    """The options of a check that lead there; empty if none are known."""
 
     @property
     def is_own(self) -> bool:
@@ -167,5 +168,11 @@ def new_measurement(files: Iterable[str]) -> coverage.Coverage:
 def options_for(words: str, bounds: Bounds | None) -> str:
     """Return the options for a part of the source that the bounds lack."""
     options = next((each for pattern, each in OPTIONS.items() if re.search(pattern, words.lower())), "")
-    wanted = re.findall(r"(--([a-z-]+)(?: (\d+))?)", options) if bounds else []
-    return " ".join(text for text, name, least in wanted if getattr(bounds, name.replace("-", "_")) < int(least or 1))
+    if bounds is None:
+        return ""
+    lacking = []
+    for option in re.finditer(r"--(?P<name>[a-z-]+)(?: (?P<least>\d+))?", options):
+        least = int(option["least"] or 1)  # a flag counts as 0 or 1
+        if getattr(bounds, option["name"].replace("-", "_")) < least:
+            lacking.append(option.group())
+    return " ".join(lacking)

@@ -6,8 +6,8 @@ No partition names a server, so symmetry is kept. An event that never happens fi
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import groupby, product
-from typing import Any
+from itertools import product
+from typing import Any, NamedTuple
 
 from raftproof.engine import Mode, Result, check
 from raftproof.engine.partitions import Partition
@@ -21,44 +21,64 @@ from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_named
 from raftproof.raft.system import LIMITED_BY, History, Notice, Observer, raft_system
 
-COUNTS = ("requests", "crashes", "changes")
+KINDS = ("requests", "crashes", "changes")
 """The events by whose terms a check is divided, in this order."""
 
 MAX_PARTS = 27
 """Partitions that one division makes, unless a single event has more possible terms."""
 
 
-def events_of(bounds: Bounds) -> list[tuple[str, int]]:
-    """Return the events of a partition: each has its count, and the number of such events before it."""
-    return [(count, earlier) for count in COUNTS for earlier in range(getattr(bounds, LIMITED_BY[count]))]
+class CountedEvent(NamedTuple):
+    """An event whose term a partition fixes, such as the second crash."""
+
+    kind: str
+    """The field of `Counts` that counts it."""
+    earlier: int
+    """The number of such events before it."""
 
 
-def terms_of(count: str, bounds: Bounds) -> range:
-    return range(0 if count == "crashes" else 1, bounds.terms + 1)
+class PartitionNotice(NamedTuple):
+    """The facts about a step, with the kind and the term of its counted event; the kind is empty if it has none."""
+
+    noticed: Notice
+    kind: str = ""
+    term: int = 0
+
+
+def events_of(bounds: Bounds) -> list[CountedEvent]:
+    """Return the events in the order in which a partition lists their terms."""
+    return [CountedEvent(kind, earlier) for kind in KINDS for earlier in range(getattr(bounds, LIMITED_BY[kind]))]
+
+
+def terms_of(kind: str, bounds: Bounds) -> range:
+    return range(0 if kind == "crashes" else 1, bounds.terms + 1)
 
 
 class PartitionObserver(NoticingScenario):
     """Forbids the events of other partitions. It has the same ghosts as the undivided check."""
 
     def __init__(self, bounds: Bounds, partition: Partition) -> None:
-        self._observer, self._terms = Observer(bounds), dict(zip(events_of(bounds), partition, strict=False))
-        self._counts = {count: terms_of(count, bounds) for count, _ in self._terms}
+        self._observer = Observer(bounds)
+        self._terms = dict(zip(events_of(bounds), partition, strict=False))
+        self._possible_terms = {kind: terms_of(kind, bounds) for kind, _ in self._terms}
         self.initial = self._observer.initial
 
     def notice(self, pid: int, before: Node, input: Any, step: Step) -> Value | None:
-        if (noticed := self._observer.notice(pid, before, input, step)) is None:
+        noticed = self._observer.notice(pid, before, input, step)
+        if noticed is None:
             return None
-        for count, terms in self._counts.items():
-            if getattr(noticed, count):  # broken rules may reach any term, and it must belong to a partition
-                return noticed, count, max(terms[0], min(before.server.current_term, terms[-1]))
-        return noticed, "", 0
+        for kind, terms in self._possible_terms.items():
+            if getattr(noticed, kind):  # broken rules may reach any term, and it must belong to a partition
+                term = max(terms[0], min(before.server.current_term, terms[-1]))
+                return PartitionNotice(noticed, kind, term)
+        return PartitionNotice(noticed)
 
     def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
         return self.observe(history, pid, before, input, Step(before)) is FORBID
 
-    def update(self, history: History, notice: tuple[Notice, str, int]) -> Value:
-        noticed, count, term = notice
-        if count and self._terms.get((count, getattr(history, count)), term) != term:
+    def update(self, history: History, notice: PartitionNotice) -> Value:
+        noticed, kind, term = notice
+        if kind and self._terms.get(CountedEvent(kind, getattr(history, kind)), term) != term:
             return FORBID
         return self._observer.update(history, noticed)
 
@@ -75,18 +95,21 @@ class RaftCheck:
     code: str
 
     def parts(self, partition: Partition) -> list[Partition]:
-        rest = [count for count, _ in events_of(self.bounds)[len(partition) :]]
+        """Divide a partition by the terms of its next events of one kind; return [] if it cannot be divided."""
+        rest = [event.kind for event in events_of(self.bounds)[len(partition) :]]
         parts = [partition]
-        for count in rest:
-            terms = terms_of(count, self.bounds)
-            if len(parts) > 1 and (count != rest[0] or len(parts) * len(terms) > MAX_PARTS):
+        for kind in rest:
+            terms = terms_of(kind, self.bounds)
+            if len(parts) > 1 and (kind != rest[0] or len(parts) * len(terms) > MAX_PARTS):
                 break
             parts = [(*part, term) for part, term in product(parts, terms)]
         return parts if len(parts) > 1 else []
 
     def name(self, partition: Partition) -> str:
-        kinds = groupby(zip(events_of(self.bounds), partition, strict=False), key=lambda pair: LIMITED_BY[pair[0][0]])
-        return "; ".join(f"{kind} in terms {', '.join(str(t) for _, t in terms)}" for kind, terms in kinds) or "all"
+        terms_by_bound: dict[str, list[str]] = {}
+        for event, term in zip(events_of(self.bounds), partition, strict=False):
+            terms_by_bound.setdefault(LIMITED_BY[event.kind], []).append(str(term))
+        return "; ".join(f"{bound} in terms {', '.join(terms)}" for bound, terms in terms_by_bound.items()) or "all"
 
     def system(self, partition: Partition) -> System:
         # Unlike Raft, own rules may be asymmetric in a way that only the audit reveals.

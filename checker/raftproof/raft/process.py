@@ -1,4 +1,4 @@
-"""Runs the implementation in the checker: the real server's `step` function, its disk and its state machine.
+"""Run the implementation in the checker: the real server's `step` function, its disk and its state machine.
 
 The disk changes only by the step's Persist outputs, and a restarted server knows only its disk. So the checker also
 verifies that the core persists the right data in the right order.
@@ -18,22 +18,20 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
-from raftproof.engine.symmetry import Permutation
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.raft.bounds import Bounds
 
 
 class Node(core.Value, frozen=True):
-    """A server, its disk, and the entries that its state machine has applied.
-
-    `crash_after` and `hears_leader` are about its next step alone; see CrashWithin and HearsLeader.
-    """
+    """A server, its disk, and the entries that its state machine has applied."""
 
     server: core.ServerState
     disk: core.DurableState
     crash_after: int | None = None
+    """If set, it crashes in its next step, after this many outputs: see `CrashWithin`."""
     applied: core.Entries = ()
     hears_leader: bool = False
+    """Whether it has recently heard from a leader when it takes its next step: see `HearsLeader`."""
 
 
 class Crash(core.Value, frozen=True, tag=True, omit_defaults=True):
@@ -59,7 +57,10 @@ class Lost(core.Value, frozen=True, tag=True):
 
 
 Announcement = CrashWithin | HearsLeader
-"""Inputs that the core does not see: they only prepare the next step."""
+"""Inputs that the core does not see: they only prepare the next step.
+
+They are steps of their own because a delivery is only a message: it cannot carry these choices.
+"""
 
 ModelInput = core.Input | Crash | Announcement
 
@@ -117,7 +118,7 @@ class RaftProcess:
                 yield core.Compact(index, b""), index >= server.log.first_index
 
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
-        """Yield changes and transfers. A change that a follower forwards is left to `raftproof.raft.progress`."""
+        """Yield changes and transfers. A change that a follower forwards is left to the property Progress."""
         if self.bounds.changes and not has_other_leader(server):
             kinds = [kind for kind in KINDS_OF_CHANGE if self.bounds.learners or kind is not core.Membership.LEARNER]
             for member, kind in product(range(self.bounds.all_servers), kinds):
@@ -178,7 +179,8 @@ class RaftProcess:
         nothing was sent. It is a crash after the step if the disk is the same as then and the network may lose the
         missing messages.
         """
-        done, rest = outputs[: node.crash_after], outputs[node.crash_after :]
+        done = outputs[: node.crash_after]
+        rest = outputs[node.crash_after :]
         disk = disk_after(node.disk, done)
         has_answered = any(isinstance(output, core.Apply | core.ReadReady) for output in done)
         is_as_before = disk == node.disk and not sends_of(done) and not has_answered
@@ -279,6 +281,7 @@ def core_input(node: Node, input: core.Input | Deliver) -> core.Input:
 
 
 def command(number: int) -> bytes:
+    """Return the command of the client's write with this number, from 1."""
     return b"w%d" % number
 
 
@@ -301,90 +304,3 @@ def applied_after(applied: core.Entries, outputs: Iterable[object]) -> core.Entr
 
 def sends_of(outputs: tuple[core.Output, ...]) -> tuple[Send, ...]:
     return tuple(Send(output.to, output.message) for output in outputs if isinstance(output, core.Send))
-
-
-@lru_cache(100_000)
-def permute_node(node: Node, permutation: Permutation) -> Node:
-    return replace(
-        node,
-        server=permute_server(node.server, permutation),
-        disk=permute_disk(node.disk, permutation),
-        applied=permute_entries(node.applied, permutation),
-    )
-
-
-@lru_cache(100_000)
-def permute_server(state: core.ServerState, permutation: Permutation) -> core.ServerState:
-    return replace(
-        state,
-        id=permutation[state.id],
-        voted_for=_renamed(state.voted_for, permutation),
-        log=permute_log(state.log, permutation),
-        leader_id=_renamed(state.leader_id, permutation),
-        votes_granted=frozenset(permutation[server] for server in state.votes_granted),
-        next_index=_reordered(state.next_index, permutation),
-        match_index=_reordered(state.match_index, permutation),
-        acked_round=_reordered(state.acked_round, permutation),
-        pending_reads=tuple(replace(r, origin=permutation[r.origin]) for r in state.pending_reads),
-    )
-
-
-@lru_cache(100_000)
-def permute_disk(disk: core.DurableState, permutation: Permutation) -> core.DurableState:
-    return replace(disk, voted_for=_renamed(disk.voted_for, permutation), log=permute_log(disk.log, permutation))
-
-
-def permute_log(log: core.Log, permutation: Permutation) -> core.Log:
-    """Rename the servers in all configurations of a log."""
-    if log.snapshot.configuration is None and not any(entry.configuration for entry in whole(log)):
-        return log
-    return replace(
-        log, entries=permute_entries(log.entries, permutation), snapshot=permute_snapshot(log.snapshot, permutation)
-    )
-
-
-def permute_entries(entries: core.Entries, permutation: Permutation) -> core.Entries:
-    return tuple([permute_entry(entry, permutation) if entry.configuration else entry for entry in entries])
-
-
-def permute_entry(entry: core.Entry, permutation: Permutation) -> core.Entry:
-    return replace(entry, configuration=permute_configuration(entry.configuration, permutation))
-
-
-def permute_snapshot(snapshot: core.Snapshot, permutation: Permutation) -> core.Snapshot:
-    content = snapshot.content and saved(permute_entries(entries_in(snapshot.content), permutation))
-    configuration = permute_configuration(snapshot.configuration, permutation)
-    return replace(snapshot, content=content, configuration=configuration)
-
-
-def permute_configuration(
-    configuration: core.Configuration | None, permutation: Permutation
-) -> core.Configuration | None:
-    if configuration is None:
-        return None
-    fields = (configuration.voters, configuration.learners, configuration.removed)
-    return core.Configuration(*(frozenset(permutation[server] for server in servers) for servers in fields))
-
-
-@lru_cache(100_000)
-def permute_message(message: Any, permutation: Permutation) -> Any:
-    """Rename the servers in a message or an input."""
-    match message:
-        case core.AppendEntries(entries=entries) if any(entry.configuration for entry in entries):
-            return replace(message, entries=permute_entries(entries, permutation))
-        case core.InstallSnapshot(snapshot=snapshot):
-            return replace(message, snapshot=permute_snapshot(snapshot, permutation))
-        case core.ForwardedRequest(change=core.Change() as change) | core.ClientRequest(change=core.Change() as change):
-            return replace(message, change=replace(change, server=permutation[change.server]))
-        case core.TransferLeadership(target):
-            return core.TransferLeadership(permutation[target])
-    return message
-
-
-def _renamed(server: int | None, permutation: Permutation) -> int | None:
-    return None if server is None else permutation[server]
-
-
-def _reordered(values: tuple[int, ...], permutation: Permutation) -> tuple[int, ...]:
-    """Move each server's item to the position of its new id; only leaders have items."""
-    return tuple(values[permutation.index(new)] for new in range(len(values)))

@@ -36,13 +36,16 @@ def split_name(name: str | None) -> tuple[str | None, str | None]:
 
 def variant_options(name: str | None) -> list[str]:
     """Return the options that choose a variant."""
-    options = zip(("--mutant", "--rules"), split_name(name), strict=True)
-    return [word for option, value in options if value for word in (option, value)]
+    mutant, rules = split_name(name)
+    options = ["--mutant", mutant] if mutant else []
+    return [*options, "--rules", rules] if rules else options
 
 
 def variant_text(name: str | None) -> str:
     """Return a variant as the end of a list, such as ", mutant forget-log"."""
-    return "".join(f", {kind} {part}" for kind, part in zip(("mutant", "rules"), split_name(name), strict=True) if part)
+    mutant, rules = split_name(name)
+    text = f", mutant {mutant}" if mutant else ""
+    return f"{text}, rules {rules}" if rules else text
 
 
 def variant_named(name: str | None) -> type[Raft]:
@@ -57,10 +60,13 @@ def variant_named(name: str | None) -> type[Raft]:
 
 def code_of(variant: str | None) -> str:
     """Return a hash of the code of raftproof and of a variant. Raises UsageError."""
-    if not (rules := split_name(variant)[1]):
+    _, rules = split_name(variant)
+    if not rules:
         return source_digest()
     import_rules(rules)
-    return source_digest() + import_with_digest(rules.partition(":")[0])[1]
+    module, _, _ = rules.partition(":")
+    _, digest = import_with_digest(module)
+    return source_digest() + digest
 
 
 def import_with_digest(name: str) -> tuple[ModuleType, str]:
@@ -71,9 +77,11 @@ def import_with_digest(name: str) -> tuple[ModuleType, str]:
         libraries = tuple(sysconfig.get_path(kind) for kind in ("stdlib", "purelib", "platlib"))
         files = []
         for each in sorted({name, *sys.modules.keys() - before}):
-            file, package = getattr(sys.modules[each], "__file__", None) or "", each.partition(".")[0]
+            file = getattr(sys.modules[each], "__file__", None) or ""
+            package = each.partition(".")[0]
             is_own = package == name.partition(".")[0] or not file.startswith(libraries)
-            files += [Path(file)] if is_own and package not in PACKAGES and Path(file).is_file() else []
+            if is_own and package not in PACKAGES and Path(file).is_file():
+                files.append(Path(file))
         DIGESTS[module] = digest_of(files)
     return module, DIGESTS[module]
 

@@ -28,12 +28,19 @@ RATES: Mapping[Value, float] = {
 """Relative rate of each kind of input; leaders get some time before the next election."""
 
 SHARES = {
-    "terms": 20, "entries": 20, "crashes": 40, "reads": 40, "heartbeats": 10, "compactions": 40, "transfers": 40,
+    "terms": 20,
+    "entries": 20,
+    "crashes": 40,
+    "reads": 40,
+    "heartbeats": 10,
+    "compactions": 40,
+    "transfers": 40,
     "quorum_timeouts": 80,
-}  # fmt: skip
+}
 """Steps per event, for each bound: allows about twice the events of an average walk."""
 
-LEAST_BUDGET, GREATEST_BUDGET = 5, 300
+LEAST_BUDGET = 5
+GREATEST_BUDGET = 300
 
 
 def budgets(steps: int) -> dict[str, int]:
@@ -59,11 +66,12 @@ def figures(state: GlobalState) -> dict[str, int]:
 
 
 class Recorder:
-    """Records the steps of one walk as a trace for the oracle (docs/reference/traces.md)."""
+    """Records the steps of one walk as a trace (docs/reference/traces.md)."""
 
     def __init__(self, bounds: Bounds, variant: type[Raft] = Raft, source: str = "") -> None:
         self._names = [RaftLabels().process(pid) for pid in range(bounds.all_servers)]
-        raft, members = bounds.raft(variant), self._names[: bounds.servers]
+        raft = bounds.raft(variant)
+        members = self._names[: bounds.servers]
         starts = [trace.start_record(self._names, raft.start(pid)) for pid in range(bounds.all_servers)]
         self.lines: list[dict[str, Any]] = [trace.header(members, bounds.network.value, source), *starts]
 

@@ -17,10 +17,10 @@ from raftproof.engine.partitions import MIN_PARTITION_BYTES, lacks_time
 from raftproof.model import Kind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
-from raftproof.raft.fault_tolerance import AVAILABILITY
 from raftproof.raft.partitions import RaftCheck
-from raftproof.raft.progress import PROGRESS
 from raftproof.raft.properties import raft_properties
+from raftproof.raft.properties.availability import AVAILABILITY
+from raftproof.raft.properties.progress import PROGRESS
 from raftproof.raft.rules import code_of
 from raftproof.tasks import Tasks
 

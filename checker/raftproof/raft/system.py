@@ -18,16 +18,31 @@ from raftproof.raft.process import (
     applied_after,
     command,
     is_delivery,
-    permute_disk,
-    permute_entry,
-    permute_log,
-    permute_message,
-    permute_node,
 )
+from raftproof.raft.symmetry import permute_disk, permute_entry, permute_log, permute_message, permute_node
 
 
 def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftProcess] = RaftProcess) -> System:
-    """Return a cluster of real servers as a system, perhaps with the rules of a mutant."""
+    """Return a cluster of real servers as a system for `check` or `simulate`.
+
+    Args:
+        bounds: The size of the cluster, its network, and the limits of its behaviours.
+        variant: The rules: `Raft`, the `variant` of a mutant, or your own subclass.
+        process: The class that gives inputs to a server and executes its outputs.
+
+    Returns:
+        The system. Its states have a `Node` for each server, and a `History` as the ghost.
+
+    Raises:
+        UsageError: The constructor of `variant` refuses the bounds.
+
+    Example:
+        >>> from raftproof.engine import check
+        >>> from raftproof.raft import raft_properties
+        >>> bounds = Bounds(servers=2, terms=1, entries=0)
+        >>> check(raft_system(bounds), raft_properties(bounds), mode="reference").verdict
+        'holds'
+    """
     raft = bounds.raft(variant)
     return System(
         processes=[process(raft, bounds)] * bounds.servers + [process(raft, bounds)] * bounds.spares,
@@ -48,19 +63,25 @@ class ServerSummary(core.Value, frozen=True):
 
     term: int
     log: core.Log
-    promises: tuple[core.DurableState, ...]  # in the order of terms
-    reads: frozenset[tuple[int, int, int]]  # term, heartbeat round and request id
+    past_terms: tuple[core.DurableState, ...]
+    """For each term so far, in order: its log if it has led the term, or its vote for another server."""
+    reads: frozenset[tuple[int, int, int]]
+    """The term, the heartbeat round and the request id of each read that it has started as a leader."""
 
 
 def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
-    server, term = node.server, node.server.current_term
-    promises = {promise.current_term: promise for promise in before.promises} if before else {}
+    """Return the summary of a server after a step, given its summary before."""
+    server = node.server
+    term = node.server.current_term
+    past_terms = {past.current_term: past for past in before.past_terms} if before else {}
     if server.role is core.Role.LEADER:
-        promises[term] = core.durable(server)
+        past_terms[term] = core.durable(server)
     elif server.voted_for not in (None, server.id):
-        promises[term] = core.DurableState(term, server.voted_for)
+        past_terms[term] = core.DurableState(term, server.voted_for)
     reads = frozenset((term, read.read_round, read.request_id) for read in server.pending_reads)
-    return ServerSummary(term, server.log, tuple(promises.values()), reads | before.reads if before else reads)
+    if before:
+        reads |= before.reads
+    return ServerSummary(term, server.log, tuple(past_terms.values()), reads)
 
 
 def permute_raft(value: Any, permutation: Permutation) -> Any:
@@ -77,8 +98,8 @@ def permute_raft(value: Any, permutation: Permutation) -> Any:
             ),
         )
     if isinstance(value, ServerSummary):
-        promises = tuple(permute_disk(promise, permutation) for promise in value.promises)
-        return ServerSummary(value.term, permute_log(value.log, permutation), promises, value.reads)
+        past_terms = tuple(permute_disk(past, permutation) for past in value.past_terms)
+        return ServerSummary(value.term, permute_log(value.log, permutation), past_terms, value.reads)
     return permute_message(value, permutation)
 
 
@@ -122,32 +143,46 @@ LIMITED_BY = {name: name for name in Counts.__struct_fields__} | {
 """The bound of each count."""
 
 
+Election = tuple[int, int]
+"""The term and the winner of an election. A plain pair, as it is in saved counterexamples."""
+
+
 class History(Counts, frozen=True):
-    """The history so far; this is the ghost.
+    """The history so far: facts that the properties need, but no server keeps. This is the system's ghost."""
 
-    `elected` has a (term, leader) pair for every election won, in order of terms. `committed` has the entry at each
-    index that was ever applied anywhere, as it was first applied.
-    """
-
-    elected: tuple[tuple[int, int], ...] = ()
+    elected: tuple[Election, ...] = ()
+    """Every election won, in order of terms."""
     committed: tuple[Committed, ...] = ()
+    """The entry at each index that was ever applied anywhere, as it was first applied."""
     reads: tuple[Read, ...] = ()
 
 
-class Notice(Counts, frozen=True):
-    """The relevant facts about a step, independent of the history.
+class AppliedAt(core.Value, frozen=True):
+    """An entry that a step applies, and its index."""
 
-    `command` and `read` identify a client's request. `elected` is the term and the leader of an election won. `applied`
-    has (index, entry and term) of each applied entry, `answered` has (request, index that the answer reflects) of each
-    read.
-    """
+    index: int
+    committed: Committed
+
+
+class ReadAnswer(core.Value, frozen=True):
+    """The answer to a read, and the number of applied entries that it reflects."""
+
+    request_id: int
+    applied: int
+
+
+class Notice(Counts, frozen=True):
+    """The relevant facts about a step. They do not depend on the history, so they are computed once for each step."""
 
     forbidden: bool = False
+    """Whether the bounds exclude the step after any history."""
     command: bytes | None = None
+    """The command, if the input is a client's write."""
     read: int | None = None
-    elected: tuple[int, int] | None = None
-    applied: tuple[tuple[int, Committed], ...] = ()
-    answered: tuple[tuple[int, int], ...] = ()
+    """The request id, if the input is a client's read."""
+    elected: Election | None = None
+    applied: tuple[AppliedAt, ...] = ()
+    answered: tuple[ReadAnswer, ...] = ()
 
 
 NOTHING = Notice()
@@ -166,11 +201,14 @@ class Observer(NoticingScenario):
         self._counts_forwards = bounds.network is not Network.DUPLICATING
 
     def notice(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> Notice | None:
+        """Return the facts about a step that matter to the history; None if it has none."""
         after: Node = step.state  # type: ignore[assignment]
-        was, server = before.server, after.server
+        was = before.server
+        server = after.server
         led = was.role is core.Role.LEADER
         is_elected = server.role is core.Role.LEADER and not (led and was.current_term == server.current_term)
-        applied, answered = applied_in(before, input, step), answered_in(before, step)
+        applied = applied_in(before, input, step)
+        answered = answered_in(before, step)
         if is_delivery(input, UNLIMITED) and not (is_elected or applied or answered or self.bounds.cut):
             return None  # most steps
         command = input.command if isinstance(input, core.ClientRequest) else None
@@ -210,31 +248,34 @@ class Observer(NoticingScenario):
     def update(self, history: History, noticed: Notice) -> History | Prohibition:
         """Return the history after a step, FORBID if the step is out of bounds."""
         counts = {name: getattr(history, name) + getattr(noticed, name) for name in LIMITED_BY}
+        # Clients send their requests in the order of their numbers: any other order would only rename them.
         is_next_write = noticed.command in (None, command(history.requests + 1))
         is_next_read = noticed.read in (None, len(history.reads) + 1)
         is_within = all(counts[name] <= getattr(self.bounds, bound) for name, bound in LIMITED_BY.items())
         if noticed.forbidden or not (is_next_write and is_next_read and is_within):
             return FORBID
-        elected, committed, reads = history.elected, history.committed, history.reads
+        elected = history.elected
+        committed = history.committed
+        reads = history.reads
         if noticed.read is not None:
             reads = (*reads, Read(noticed.read, len(committed)))
         if noticed.elected is not None:
             elected = tuple(sorted({*elected, noticed.elected}))
-        for index, entry in noticed.applied:
-            if index == len(committed) + 1:
-                committed = (*committed, entry)
-        for number, index in noticed.answered:
-            reads = answered(reads, number, index)
+        for applied in noticed.applied:
+            if applied.index == len(committed) + 1:
+                committed = (*committed, applied.committed)
+        for answer in noticed.answered:
+            reads = with_answer(reads, answer)
         return History(**counts, elected=elected, committed=committed, reads=reads)
 
 
-def applied_in(before: Node, input: ModelInput | Deliver, step: Step) -> tuple[tuple[int, Committed], ...]:
+def applied_in(before: Node, input: ModelInput | Deliver, step: Step) -> tuple[AppliedAt, ...]:
     outputs = [output for output in step.outputs if isinstance(output, core.Apply)]
     if not outputs:
         return ()
     after: Node = step.state  # type: ignore[assignment]
     term = after.server.current_term if before.crash_after is None else term_during(before, input)
-    return tuple((output.index, Committed(output.entry, term)) for output in outputs)
+    return tuple(AppliedAt(output.index, Committed(output.entry, term)) for output in outputs)
 
 
 def term_during(before: Node, input: ModelInput | Deliver) -> int:
@@ -243,21 +284,24 @@ def term_during(before: Node, input: ModelInput | Deliver) -> int:
     if isinstance(input, Deliver):
         message: core.Message = input.message  # type: ignore[assignment]
         term = max(term, message.term)
-    return term + (isinstance(input, core.ElectionTimeout) or is_delivery(input, core.TimeoutNow))
+    starts_election = isinstance(input, core.ElectionTimeout) or is_delivery(input, core.TimeoutNow)
+    return term + 1 if starts_election else term
 
 
-def answered_in(before: Node, step: Step) -> tuple[tuple[int, int], ...]:
+def answered_in(before: Node, step: Step) -> tuple[ReadAnswer, ...]:
     """Return the reads that the step answers, each with the number of entries that are applied at that moment."""
     return tuple(
-        (output.request_id, len(applied_after(before.applied, step.outputs[:position])))
+        ReadAnswer(output.request_id, len(applied_after(before.applied, step.outputs[:position])))
         for position, output in enumerate(step.outputs)
         if isinstance(output, core.ReadReady)
     )
 
 
-def answered(reads: tuple[Read, ...], number: int, commit_index: int) -> tuple[Read, ...]:
+def with_answer(reads: tuple[Read, ...], answer: ReadAnswer) -> tuple[Read, ...]:
     """Return the reads with one answered; a client ignores further answers."""
     return tuple(
-        replace(read, answered_from=commit_index) if read.number == number and read.answered_from is None else read
+        replace(read, answered_from=answer.applied)
+        if read.number == answer.request_id and read.answered_from is None
+        else read
         for read in reads
     )

@@ -2,7 +2,7 @@
 
 The guards and updates are those of `raftspec.raft` itself, not a copy, so a step that is accepted here is covered by
 the proof. One server and the message that it receives are enough, because an action reads no other state: see
-`raftproof.raft.refinement`.
+`raftproof.raft.properties.refinement`.
 
 The specification has a function for each variable, such as `current_term[n]`; `Server` is a record. `Actions` presents
 the record to the evaluator as such functions, and `changed` turns the action's assignments into a record again.

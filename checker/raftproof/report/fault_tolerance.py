@@ -7,9 +7,10 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
 from raftproof.engine import Counterexample
 from raftproof.raft.bounds import counted
-from raftproof.raft.fault_tolerance import FAILED, MORE_TERMS, Cell, Example, FailureRow, FailureTable
+from raftproof.raft.fault_tolerance import Cell, Example, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
+from raftproof.raft.properties.availability import FAILED, MORE_TERMS
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.behaviour import Behaviour
 from raftproof.report.narration.narrator import Narrator

@@ -16,7 +16,7 @@ from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.raft import SAFETY, Bounds, raft_properties, raft_system, safety
 from raftproof.raft.bounds import NEWER
-from raftproof.raft.properties import WITNESSES
+from raftproof.raft.properties.witnesses import WITNESSES
 from raftproof.raft.system import permute_raft
 from tests.conftest import cases
 

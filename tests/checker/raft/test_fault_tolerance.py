@@ -25,20 +25,7 @@ from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.protocol import SearchOptions
 from raftproof.model import Deliver
 from raftproof.raft import Bounds, raft_system
-from raftproof.raft.fault_tolerance import (
-    FAILED,
-    NEW_WRITE,
-    Continuations,
-    FailureTable,
-    OneNewWrite,
-    Situation,
-    Survivor,
-    UnfinishedError,
-    after_failures,
-    explore_failures,
-    reaches_goal,
-    runs_with_changes,
-)
+from raftproof.raft.fault_tolerance import FailureTable, explore_failures, runs_with_changes
 from raftproof.raft.mutants import (
     CommitScanStops,
     CountOldVotes,
@@ -47,6 +34,17 @@ from raftproof.raft.mutants import (
     LearnerRefusesVote,
     PreVoteKeepsTerm,
     StaysWithDeadLeader,
+)
+from raftproof.raft.properties.availability import (
+    FAILED,
+    NEW_WRITE,
+    Continuations,
+    OneNewWrite,
+    Situation,
+    Survivor,
+    UnfinishedError,
+    after_failures,
+    reaches_goal,
 )
 from raftproof.report.fault_tolerance import example_lines, verdict_of, wrong_cells
 from tests.conftest import ROOT
@@ -244,7 +242,9 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
 def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
     """A bad order leads into dead ends; the search must come back out of them."""
     bounds = SMALL[2]
-    monkeypatch.setattr("raftproof.raft.fault_tolerance.order_of", lambda state, successor: -successor.event.pid)
+    monkeypatch.setattr(
+        "raftproof.raft.properties.availability.order_of", lambda state, successor: -successor.event.pid
+    )
     continuations = Continuations(bounds, Raft, lambda: None)
     for situation in situations(bounds):
         assert (continuations.search(situation) is not None) == (FAILED not in situation)

@@ -18,11 +18,24 @@ from raftimpl.core import raft, types
 
 T = TypeVar("T")
 
-Place = tuple[int, int, int, int]
-"""A range of the source: first line and column, last line and column."""
-
 CORE = {str(raft.__file__): "raft", str(types.__file__): "types"}
 """The modules whose branches are counted, by file: without the checks of inputs, which fail for no vector."""
+
+
+class SourceRange(NamedTuple):
+    """A part of the source. Columns count bytes from 0; an `end_column` of 0 means the whole line."""
+
+    line: int
+    column: int
+    end_line: int
+    end_column: int
+
+
+class Jump(NamedTuple):
+    """A conditional jump, and the offset of the instruction that follows if it does not jump."""
+
+    place: SourceRange
+    next_offset: int
 
 
 class Branch(NamedTuple):
@@ -33,25 +46,25 @@ class Branch(NamedTuple):
 
     module: str
     function: str
-    place: Place
+    place: SourceRange
     way: str = ""
 
 
 @cache
-def jumps(code: CodeType) -> dict[int, tuple[Place, int]]:
-    """Return the conditional jumps by offset: the place, and the offset of the instruction after it."""
+def jumps(code: CodeType) -> dict[int, Jump]:
+    """Return the conditional jumps by offset."""
     found = {}
     for instruction, following in pairwise(dis.get_instructions(code)):
         is_jump = instruction.opcode in dis.hasjrel or instruction.opcode in dis.hasjabs
         at = instruction.positions
         if is_jump and at is not None and ("_IF_" in instruction.opname or instruction.opname == "FOR_ITER"):
-            place = (at.lineno or 0, at.col_offset or 0, at.end_lineno or 0, at.end_col_offset or 0)
-            found[instruction.offset] = (place, following.offset)
+            place = SourceRange(at.lineno or 0, at.col_offset or 0, at.end_lineno or 0, at.end_col_offset or 0)
+            found[instruction.offset] = Jump(place, following.offset)
     return found
 
 
 def call_branch(module: str, code: CodeType) -> Branch:
-    return Branch(module, code.co_qualname, (code.co_firstlineno, 0, code.co_firstlineno, 0))
+    return Branch(module, code.co_qualname, SourceRange(code.co_firstlineno, 0, code.co_firstlineno, 0))
 
 
 def branches_of(call: Callable[[], T]) -> tuple[T, frozenset[Branch]]:
@@ -64,8 +77,10 @@ def branches_of(call: Callable[[], T]) -> tuple[T, frozenset[Branch]]:
         if module is None:
             return None
         taken.add(call_branch(module, code))
-        frame.f_trace_opcodes, frame.f_trace_lines = True, False
-        conditions, previous = jumps(code), -1
+        frame.f_trace_opcodes = True
+        frame.f_trace_lines = False
+        conditions = jumps(code)
+        previous = -1
 
         def trace_instruction(frame: FrameType, event: str, _: Any) -> Callable[..., Any]:
             nonlocal previous

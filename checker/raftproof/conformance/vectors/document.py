@@ -10,7 +10,7 @@ import msgspec
 from raftimpl.core.types import Output, ServerState
 from raftimpl.trace import text_of
 from raftproof.conformance.vectors.coverage import CORE, Branch, all_branches
-from raftproof.conformance.vectors.selection import FunctionPath, Selection, Situation, rules_in
+from raftproof.conformance.vectors.selection import FunctionPath, InputSituation, Selection, rules_in
 from raftproof.conformance.vectors.transitions import Input
 from raftproof.raft.bounds import Bounds
 
@@ -66,38 +66,38 @@ def lines(selection: Selection, bounds: Bounds, transitions: int, source: str) -
     """Yield the header and the vectors as plain JSON values."""
     every = set(all_branches())
     header = VectorsHeader(
-        FORMAT,
-        source,
-        bounds.servers,
-        bounds.batch,
-        bounds.to_dict(),
-        transitions,
-        len(selection.chosen),
-        len(every),
-        len(selection.branches),
-        sum(isinstance(goal, FunctionPath) for goal in selection.reached),
-        sum(isinstance(goal, Situation) for goal in selection.reached),
-        tuple(selection.bugs),
-        tuple(not_reached(every - selection.branches)),
+        format=FORMAT,
+        source=source,
+        servers=bounds.servers,
+        max_append_entries=bounds.batch,
+        bounds=bounds.to_dict(),
+        transitions=transitions,
+        vectors=len(selection.chosen),
+        branches=len(every),
+        branches_reached=len(selection.branches),
+        paths=sum(isinstance(goal, FunctionPath) for goal in selection.reached),
+        situations=sum(isinstance(goal, InputSituation) for goal in selection.reached),
+        bugs=tuple(selection.bugs),
+        not_reached=tuple(not_reached(every - selection.branches)),
     )
     yield plain(header)
     for number, (transition, goals) in enumerate(selection.chosen, 1):
-        input = transition.input
-        name = f"{number:03} {type(getattr(input, 'message', input)).__name__}"
+        name = f"{number:03} {transition.input_type}"
         yield plain(Vector(name, *transition, rules=tuple(rules_in(goals))))
 
 
 def not_reached(branches: Iterable[Branch]) -> Iterator[NotReached]:
     """Yield the function, the line and the source of each branch."""
     files = {module: file for file, module in CORE.items()}
-    for module, function, place in sorted({branch[:3] for branch in branches}):
-        first, start, last, end = place
-        text = [linecache.getline(files[module], number).rstrip("\n") for number in range(first, last + 1)]
-        if end:
-            text[-1] = text[-1].encode()[:end].decode()
-            text[0] = text[0].encode()[start:].decode()
+    for module, function, place in sorted({(branch.module, branch.function, branch.place) for branch in branches}):
+        text = [
+            linecache.getline(files[module], number).rstrip("\n") for number in range(place.line, place.end_line + 1)
+        ]
+        if place.end_column:
+            text[-1] = text[-1].encode()[: place.end_column].decode()
+            text[0] = text[0].encode()[place.column :].decode()
         source = " ".join(" ".join(text).split())
-        yield NotReached(f"{module}.{function.replace('.<locals>', '')}", first, source)
+        yield NotReached(f"{module}.{function.replace('.<locals>', '')}", place.line, source)
 
 
 def plain(value: msgspec.Struct) -> dict[str, Any]:

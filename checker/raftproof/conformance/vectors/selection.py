@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import NamedTuple, TypeVar
 
 from raftimpl.core.raft import Raft
+from raftimpl.core.types import Receive
 from raftproof.conformance.vectors.coverage import Branch, branches_of
 from raftproof.conformance.vectors.transitions import Transition, execute
 from raftproof.raft.bounds import Bounds
@@ -29,7 +30,7 @@ class FunctionPath(NamedTuple):
     branches: frozenset[Branch]
 
 
-class Situation(NamedTuple):
+class InputSituation(NamedTuple):
     """The role of a server and its input; `term` is -1 for an older message, 1 for a newer one, else 0."""
 
     role: str
@@ -43,7 +44,7 @@ class Bug(NamedTuple):
     mutant: str
 
 
-Goal = Branch | FunctionPath | Situation | Bug
+Goal = Branch | FunctionPath | InputSituation | Bug
 
 
 class Selection(NamedTuple):
@@ -86,17 +87,19 @@ def goals_of(raft: Raft, transition: Transition) -> frozenset[Goal]:
     return frozenset([*branches, *paths, situation(transition), *bugs_shown(raft, transition)])
 
 
-def situation(transition: Transition) -> Situation:
-    before, received = transition.before, getattr(transition.input, "message", None)
-    newer = (received.term > before.current_term) - (received.term < before.current_term) if received else 0
-    return Situation(before.role.value, type(received or transition.input).__name__, newer)
+def situation(transition: Transition) -> InputSituation:
+    before = transition.before
+    term = 0
+    if isinstance(transition.input, Receive) and transition.input.message.term != before.current_term:
+        term = 1 if transition.input.message.term > before.current_term else -1
+    return InputSituation(before.role.value, transition.input_type, term)
 
 
 def bugs_shown(raft: Raft, transition: Transition) -> Iterator[Bug]:
     """Yield the known bugs that change the result of a transition, or raise an error."""
+    servers = len(raft.first_configuration.voters)
     for name, mutant in MUTANTS.items():
         if mutant.violates is not None:
-            servers = len(raft.first_configuration.voters)
             broken = mutant.variant(
                 servers, raft.max_append_entries, spares=raft.id_count - servers, pre_vote=raft.pre_vote
             )

@@ -32,6 +32,11 @@ class Transition(NamedTuple):
     after: ServerState
     outputs: tuple[core.Output, ...]
 
+    @property
+    def input_type(self) -> str:
+        """The name of the input's class; for a received message, that of the message."""
+        return type(self.input.message if isinstance(self.input, core.Receive) else self.input).__name__
+
 
 def transitions(bounds: Bounds, progress: Callable[[Progress], None] | None = None) -> list[Transition]:
     """Return the steps of all servers within the bounds.
@@ -43,6 +48,7 @@ def transitions(bounds: Bounds, progress: Callable[[Progress], None] | None = No
         raise UsageError("vectors do not support crashes within steps: leave out this option")
     taken: dict[tuple[Node, Any], None] = {}
 
+    # A property of steps is called for each step that the search takes. This one always holds, and collects them.
     def note(before: Node, input: Any, _: Step) -> bool:
         taken.setdefault((before, input))
         return True

@@ -2,9 +2,9 @@
 
 # The modules fill the catalogue, in this order.
 from raftproof.raft.mutants import safety, contract, progress, harmless  # noqa: F401  # isort: skip
-from raftproof.raft.mutants.catalogue import MUTANTS, PROGRESS, Mutant, mutant_named
+from raftproof.raft.mutants.catalogue import MUTANTS, ONLY_PROGRESS, Mutant, mutant_named
 
-__all__ = ["MUTANTS", "PROGRESS", "Mutant", "mutant_named"]
+__all__ = ["MUTANTS", "ONLY_PROGRESS", "Mutant", "mutant_named"]
 
 
 def __getattr__(name: str) -> type:

@@ -12,22 +12,27 @@ from raftspec.properties import RaftProperty
 
 @dataclass(frozen=True)
 class Mutant:
-    """A changed rule.
+    """A changed rule: a known bug, or a harmless choice.
 
-    - `violates`: the property that it breaks, None if it is harmless.
-    - `bounds`: where a shortest example exists.
-    - `source`: the public record of the bug.
-    - `refused`: the action of the specification that it claims and that is refused to it.
-    - `invisible`: why a harmful one takes only steps that the specification allows.
+    Example:
+        >>> mutant = mutant_named("commit-old-terms")
+        >>> mutant.violates, mutant.refused
+        ('Leader Completeness', 'AdvanceCommitIndex')
     """
 
     name: str
     variant: type[Raft]
+    """The subclass of `Raft` with the changed rule."""
     violates: str | None
+    """The name of the property that it violates, None if it is harmless."""
     bounds: Bounds
+    """Bounds that contain a shortest counterexample."""
     source: str
+    """The public record of the bug."""
     refused: str | None = None
+    """The action of the specification whose guard refuses its first wrong step."""
     invisible: str = ""
+    """If it is harmful but takes only steps that the specification allows: the reason."""
 
     @property
     def description(self) -> str:
@@ -35,16 +40,31 @@ class Mutant:
         return (self.variant.__doc__ or "").splitlines()[0]
 
 
+# The reasons for `invisible`
 READS = "reads are not in the specification"
 NEXT_INDEX = "next_index is not in the specification: safety does not depend on it"
 OUTPUTS = "timers, limits and the state machine are not in the specification"
-PROGRESS = "the specification is about safety, not about progress"
+ONLY_PROGRESS = "the specification is about safety, not about progress"
 
 MUTANTS: dict[str, Mutant] = {}
 
 
 def mutant_named(name: str) -> Mutant:
-    """Return the mutant with that name. Raises UsageError if there is none."""
+    """Return a mutant of the catalogue.
+
+    Args:
+        name: Its name, as `raftproof mutants --list` prints it.
+
+    Returns:
+        The mutant. Pass its `bounds` and its `variant` to `raft_system`.
+
+    Raises:
+        UsageError: No mutant has this name.
+
+    Example:
+        >>> mutant_named("forget-log").description
+        'The log is kept in memory only.'
+    """
     if name not in MUTANTS:
         raise unknown_name("mutant", name, MUTANTS, "raftproof mutants --list prints all names")
     return MUTANTS[name]

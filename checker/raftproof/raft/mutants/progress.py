@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import PROGRESS, mutant
+from raftproof.raft.mutants.catalogue import ONLY_PROGRESS, mutant
 from raftspec import properties
 
 # Availability: a majority can never commit a write again
@@ -13,7 +13,9 @@ from raftspec import properties
 PRE_VOTE = Bounds(terms=2, entries=0, pre_vote=True)
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=PROGRESS)
+@mutant(
+    properties.AVAILABILITY, PRE_VOTE, "etcd #8243 and #8501, openraft #1796, rabbitmq/ra #439", invisible=ONLY_PROGRESS
+)
 class PreVoteKeepsTerm(Raft):
     """A pre-vote does not spread a newer term: the longer log and the later term refuse each other forever."""
 
@@ -26,7 +28,7 @@ class PreVoteKeepsTerm(Raft):
         return core.Step(state, (response,) if is_granted else ())
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=PROGRESS)
+@mutant(properties.AVAILABILITY, PRE_VOTE, "canonical/raft #279", invisible=ONLY_PROGRESS)
 class PreVoteInOldTerm(Raft):
     """A server does not adopt the newer term of a pre-vote, so it grants no pre-vote that counts."""
 
@@ -36,7 +38,7 @@ class PreVoteInOldTerm(Raft):
         return core.Step(state) if is_ignored else super().handle_message(state, input)
 
 
-@mutant(properties.AVAILABILITY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=PROGRESS)
+@mutant(properties.AVAILABILITY, PRE_VOTE, "hashicorp/raft #606 and #609", invisible=ONLY_PROGRESS)
 class StaysWithDeadLeader(Raft):
     """A server refuses pre-votes while it knows a leader, and knows it forever."""
 
@@ -48,7 +50,7 @@ class StaysWithDeadLeader(Raft):
         return super().handle_request_pre_vote(state, sender, request) if state.leader_id is None else core.Step(state)
 
 
-@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, entries=0), "RaftOS #30", invisible=PROGRESS)
+@mutant(properties.AVAILABILITY, Bounds(servers=2, terms=2, entries=0), "RaftOS #30", invisible=ONLY_PROGRESS)
 class CommitScanStops(Raft):
     """A leader commits nothing while the next entry is of an earlier term."""
 
@@ -61,7 +63,7 @@ class CommitScanStops(Raft):
     properties.AVAILABILITY,
     Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True),
     "raft-rs #57, etcd PR #10998",
-    invisible=PROGRESS,
+    invisible=ONLY_PROGRESS,
 )
 class LearnerRefusesVote(Raft):
     """A server that has not heard of its promotion refuses to vote."""
@@ -74,7 +76,7 @@ class LearnerRefusesVote(Raft):
 # Progress: even a calm network does not help
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, entries=1, compactions=1), "scylladb #9552", invisible=PROGRESS)
+@mutant(properties.PROGRESS, Bounds(terms=1, entries=1, compactions=1), "scylladb #9552", invisible=ONLY_PROGRESS)
 class RejectBehindSnapshot(Raft):
     """A request that begins inside the snapshot is rejected; the leader ignores that."""
 
@@ -92,7 +94,7 @@ class RejectBehindSnapshot(Raft):
     properties.PROGRESS,
     Bounds(servers=1, terms=1, entries=0, changes=1, spares=1, learners=True),
     "etcd #10589",
-    invisible=PROGRESS,
+    invisible=ONLY_PROGRESS,
 )
 class LearnerReadStaysAtLeader(Raft):
     """The only voter treats every read as its own, so a learner gets no answer."""
@@ -102,7 +104,7 @@ class LearnerReadStaysAtLeader(Raft):
         return super().start_read(state, state.id if is_alone else origin, request_id)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, entries=0), "etcd #5451", invisible=PROGRESS)
+@mutant(properties.PROGRESS, Bounds(terms=1, entries=0), "etcd #5451", invisible=ONLY_PROGRESS)
 class StickinessBlocksTransfer(Raft):
     """Servers that hear a leader also ignore the successor that it has chosen."""
 
@@ -110,7 +112,7 @@ class StickinessBlocksTransfer(Raft):
         return input.hears_leader and isinstance(input.message, core.VoteRequest)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=1, entries=0), "noraft #24", invisible=PROGRESS)
+@mutant(properties.PROGRESS, Bounds(terms=1, entries=0), "noraft #24", invisible=ONLY_PROGRESS)
 class FollowsOnlyItsCandidate(Raft):
     """A server that has voted for another one ignores the leader of the term."""
 
@@ -120,7 +122,9 @@ class FollowsOnlyItsCandidate(Raft):
         return super().handle_append_entries(state, leader, request)
 
 
-@mutant(properties.PROGRESS, Bounds(terms=2, entries=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=PROGRESS)
+@mutant(
+    properties.PROGRESS, Bounds(terms=2, entries=1, candidates={1: 0, 2: 1}), "old-raft-rs #97", invisible=ONLY_PROGRESS
+)
 class PipelineUndoesBackoff(Raft):
     """Next_index goes back by one, and sending moves it to the end again."""
 

@@ -12,7 +12,7 @@ from raftproof.budget import Progress
 from raftproof.engine import Result, check
 from raftproof.raft.mutants.catalogue import Mutant
 from raftproof.raft.properties import property_named, raft_properties
-from raftproof.raft.refinement import NAME, refused_at
+from raftproof.raft.properties.refinement import NAME, refused_at
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict

@@ -440,7 +440,8 @@ class SnapshotHasUncommittedMembers(Raft):
     """A snapshot has the last members in the log, even if they are not committed."""
 
     def compacted_log(self, log: core.Log, index: int, content: bytes) -> core.Log:
-        last, compacted = log.configuration_at(log.last_index), super().compacted_log(log, index, content)
+        last = log.configuration_at(log.last_index)
+        compacted = super().compacted_log(log, index, content)
         return replace(compacted, snapshot=replace(compacted.snapshot, configuration=last))
 
 

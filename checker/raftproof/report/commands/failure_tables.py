@@ -1,7 +1,8 @@
 """The text of `raftproof fault-tolerance`: a table of answers, and a table of the work behind them."""
 
 from raftproof.raft.bounds import counted
-from raftproof.raft.fault_tolerance import MORE_TERMS, FailureTable
+from raftproof.raft.fault_tolerance import FailureTable
+from raftproof.raft.properties.availability import MORE_TERMS
 from raftproof.report.commands.tables import number_column, plain_table, table_text
 from raftproof.report.fault_tolerance import example_lines, headline, wrong_cells
 

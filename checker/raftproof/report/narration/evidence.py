@@ -10,7 +10,8 @@ from typing import NamedTuple
 from raftimpl.core import types as core
 from raftproof.raft.labels import command_text
 from raftproof.raft.process import Node
-from raftproof.raft.properties import is_leader, log_matching, log_of
+from raftproof.raft.properties.invariants import log_matching
+from raftproof.raft.properties.views import is_leader, log_of
 from raftproof.raft.system import History
 from raftproof.report.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
 

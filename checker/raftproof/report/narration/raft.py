@@ -17,7 +17,7 @@ from raftproof.errors import ModelError
 from raftproof.model import Property, Step, always_step
 from raftproof.raft import Bounds, RaftLabels, raft_properties
 from raftproof.raft.process import Announcement, Crash, Node, core_input
-from raftproof.raft.refinement import NAME, refinement
+from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import History
 from raftproof.refinement.steps import Message, TraceStep

@@ -9,7 +9,8 @@ from raftproof.model import Property, always
 from raftproof.model.properties import RAISED
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.process import Node
-from raftproof.raft.properties import leadership, property_named
+from raftproof.raft.properties import property_named
+from raftproof.raft.properties.views import leadership
 from raftproof.raft.rules import variant_named
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.web.system_explorer import Explorer

@@ -12,7 +12,7 @@ from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
 from raftproof.raft import MUTANTS
-from raftproof.raft.mutants import PROGRESS
+from raftproof.raft.mutants import ONLY_PROGRESS
 from tests.checker.conformance.lockstep.adapters import lying
 from tests.checker.conformance.lockstep.mutants import FOUND, Found
 from tests.conftest import ROOT
@@ -28,8 +28,10 @@ NOT_EXERCISED = [
 UNSEEN = ["count-learners"]
 """Not found with seed 1, but with others."""
 
-INVISIBLE = [name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", PROGRESS) and name not in FOUND]
-STUCK = [name for name, mutant in MUTANTS.items() if mutant.invisible == PROGRESS]
+INVISIBLE = [
+    name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", ONLY_PROGRESS) and name not in FOUND
+]
+STUCK = [name for name, mutant in MUTANTS.items() if mutant.invisible == ONLY_PROGRESS]
 """They break no safety property."""
 
 

@@ -18,8 +18,8 @@ from raftproof.conformance.vectors.coverage import all_branches, branches_of
 from raftproof.conformance.vectors.document import FORMAT, lines, not_reached
 from raftproof.conformance.vectors.selection import (
     RULES,
+    InputSituation,
     Selection,
-    Situation,
     bugs_shown,
     cover,
     goals_of,
@@ -145,7 +145,7 @@ def test_all_that_happens_with_snapshots_is_shown(with_snapshots: Selection, wit
     about = {branch for branch in all_branches() if "snapshot" in branch.function or "compact" in branch.function}
     shown = with_snapshots.branches | with_members.branches
     assert {branch.function for branch in about - shown} == {"Raft.handle_compact"}
-    given_ = {(goal.input, goal.term) for goal in with_snapshots.reached if isinstance(goal, Situation)}
+    given_ = {(goal.input, goal.term) for goal in with_snapshots.reached if isinstance(goal, InputSituation)}
     assert {("InstallSnapshot", -1), ("InstallSnapshot", 0), ("InstallSnapshot", 1)} <= given_
     assert {("TimeoutNow", -1), ("TimeoutNow", 0), ("Compact", 0), ("TransferLeadership", 0)} <= given_
 

@@ -22,17 +22,8 @@ from raftimpl.core import types as core
 from raftproof.engine import Counterexample
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Property, Step, always_step
-from raftproof.raft.process import (
-    Announcement,
-    Crash,
-    Lost,
-    ModelInput,
-    Node,
-    entries_in,
-    permute_message,
-    permute_server,
-    whole,
-)
+from raftproof.raft.process import Announcement, Crash, Lost, ModelInput, Node, entries_in, whole
+from raftproof.raft.symmetry import permute_message, permute_server
 from raftproof.refinement.actions import Actions, Refused
 from raftproof.refinement.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
 from raftproof.refinement.log import Log, LogEntry
@@ -46,25 +37,24 @@ NAME = properties.REFINES_THE_SPECIFICATION.name
 REMEMBERED = 100_000
 """Maximum number of cached judgements."""
 
-LEADER, CANDIDATE = core.Role.LEADER, core.Role.CANDIDATE
+LEADER = core.Role.LEADER
+CANDIDATE = core.Role.CANDIDATE
 
 RESPONSES = core.PreVoteResponse | core.RequestVoteResponse | core.AppendEntriesResponse
 """For all other messages it does not matter who receives them."""
 
 
 class Observed(NamedTuple):
-    """A step as others can observe it: a server before and after, the received message, and the sent ones.
-
-    `restarted` is the server after a crash at the end of the step, or None. `voters` are those of the first
-    configuration.
-    """
+    """A step as others can observe it: a server before and after, the received message, and the sent ones."""
 
     before: core.ServerState
     received: core.Receive | None
     after: core.ServerState
     sends: tuple[core.Send, ...]
     restarted: core.ServerState | None
+    """The server after a crash at the end of the step, or None."""
     voters: frozenset[int] = frozenset()
+    """The voters of the first configuration."""
 
 
 def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
@@ -120,7 +110,7 @@ class Refinement:
         """Return whether a step is a sequence of actions of the specification.
 
         Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
-        1.
+        1. Many steps then look the same, and are judged only once.
         """
         stays = step.state.server is before.server  # type: ignore[attr-defined]
         if stays and all(is_refusal(sent.message, before.server) for sent in step.sends):
@@ -158,7 +148,8 @@ class Refinement:
 
     def _renamed(self, step: Observed) -> Observed:
         """Return the step with the server renamed to 0, and the sender of its message to 1."""
-        n, received = step.before.id, step.received
+        n = step.before.id
+        received = step.received
         order = [n, *([received.sender] if received else [])]
         order += [p for p in range(len(self._names)) if p not in order]
         names = tuple([order.index(p) for p in range(len(order))])
@@ -192,7 +183,8 @@ class Refinement:
     def _explain(self, observed: Observed) -> list[str]:
         """Take and return the actions that a step consists of. Raises Refused if one is not possible."""
         before, received, after, sends, restarted, voters = observed
-        name, first = self._names[before.id], members_of(core.Configuration(voters))
+        name = self._names[before.id]
+        first = members_of(core.Configuration(voters))
         sequence = ActionSequence(self._actions, name, self._server(before, first))
         step = msgspec.convert(trace.step_record(self._names, before, received, after, sends), TraceStep)
         self._actions.reached.clear()
@@ -200,11 +192,11 @@ class Refinement:
             self._actions.reached.add(received.message.term)
         if restarted:
             self._actions.reached.add(after.current_term)  # the election that it started may be lost with the crash
-        carried = entries_in_message(received.message)[1] if received else ()
+        carried = carried_by(received.message).entries if received else ()
         content = content_of(step.message, Server(log=log_of(carried))) if step.message else None
         infer_actions(sequence, step, content, log_of(after.log.entries))
         require_equal(sequence, step.state, log_of(after.log.entries))
-        for refusal in unexplained_counts(sequence, step.state, dict(sequence_match(before, self._names))):
+        for refusal in unexplained_counts(sequence, step.state, dict(named_matches(before, self._names))):
             raise refusal
         for message in step.sends:
             check_sent(sequence, message)
@@ -225,7 +217,7 @@ class Refinement:
             leader=state.role is LEADER,
             commit_index=state.commit_index,
             votes_granted=frozenset([self._names[server] for server in state.votes_granted]),
-            match_index=tuple(sequence_match(state, self._names)),
+            match_index=tuple(named_matches(state, self._names)),
             configuration=first,
             configurations=(AppliedConfiguration(0, first),),
         )
@@ -244,7 +236,7 @@ def is_refusal(message: Any, sender: core.ServerState) -> bool:
     return False
 
 
-def sequence_match(state: core.ServerState, names: list[str]) -> Iterator[tuple[str, int]]:
+def named_matches(state: core.ServerState, names: list[str]) -> Iterator[tuple[str, int]]:
     """Yield the other servers' match indexes above 0."""
     return ((names[p], index) for p, index in enumerate(state.match_index) if index and p != state.id)
 
@@ -259,17 +251,24 @@ def log_of(entries: core.Entries) -> Log:
 
 def members_of(configuration: core.Configuration) -> TraceConfiguration:
     """Return a configuration with the names of the servers."""
-    voters, learners = (
-        frozenset([f"s{server}" for server in servers]) for servers in (configuration.voters, configuration.learners)
-    )
+    voters = frozenset([f"s{server}" for server in configuration.voters])
+    learners = frozenset([f"s{server}" for server in configuration.learners])
     return TraceConfiguration(voters, learners=learners)
 
 
-def entries_in_message(message: core.Message) -> tuple[int, core.Entries]:
-    """Return the index before the first entry, and the entries; none if the message cannot have any."""
+class Carried(NamedTuple):
+    """The entries in a message, and the index before the first of them."""
+
+    prev: int = 0
+    entries: core.Entries = ()
+
+
+def carried_by(message: core.Message) -> Carried:
     if isinstance(message, core.InstallSnapshot):
-        return 0, entries_in(message.snapshot.content)
-    return (message.prev_log_index, message.entries) if isinstance(message, core.AppendEntries) else (0, ())
+        return Carried(0, entries_in(message.snapshot.content))
+    if isinstance(message, core.AppendEntries):
+        return Carried(message.prev_log_index, message.entries)
+    return Carried()
 
 
 def check_commands(
@@ -283,7 +282,7 @@ def check_commands(
     known = before.log.entries
     log = after.log.entries
     leads = after.role is LEADER or (before.role is LEADER and before.current_term == after.current_term)
-    prev, entries = entries_in_message(received.message) if received else (0, ())
+    prev, entries = carried_by(received.message) if received else Carried()
     given = dict(enumerate(entries, prev + 1))
     for index, entry in enumerate(log, 1):
         is_kept = index <= len(known) and known[index - 1] == entry
@@ -291,7 +290,7 @@ def check_commands(
         if not (is_kept or is_appended or given.get(index) == entry):
             raise Refused("HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command")
     for sent in sends:
-        prev, entries = entries_in_message(sent.message)
+        prev, entries = carried_by(sent.message)
         if log[prev : prev + len(entries)] != entries:
             raise Refused("AppendEntries", "it sends entries with other commands than its log has")
 
@@ -299,7 +298,8 @@ def check_commands(
 def refused_at(found: Counterexample) -> str | None:
     """Return the name of the action that refuses a behaviour's last step, None if allowed."""
     pid, input, _ = found.events[-1]
-    step, states = found.steps[-1], found.states[found.length - 1].processes
+    step = found.steps[-1]
+    states = found.states[found.length - 1].processes
     before: Node = states[pid]  # type: ignore[assignment]
     refusal = refinement(len(states)).refusal(before, input, step) if step else None  # type: ignore[arg-type]
     return refusal.action if refusal else None
@@ -312,6 +312,6 @@ def refinement(servers: int, spares: int = 0) -> Refinement:
 
 def refines(servers: int, spares: int = 0) -> Property:
     """Return the property that every step of a cluster is a sequence of specified actions."""
-    judge = refinement(servers, spares)
+    checker = refinement(servers, spares)
     source = properties.REFINES_THE_SPECIFICATION.description
-    return always_step(NAME, judge.holds, source=source, symmetric=True, explain=judge.explanation)
+    return always_step(NAME, checker.holds, source=source, symmetric=True, explain=checker.explanation)

@@ -1,155 +1,25 @@
-"""Properties of Raft, named as in the paper, and witnesses against a vacuous check."""
+"""Witnesses: situations that a check must reach, as a guard against a vacuous result.
+
+Every invariant holds in a model in which no leader is ever elected. So a check also fails if it never reaches a
+situation that its bounds should allow.
+"""
 
 from collections.abc import Callable
 from operator import attrgetter
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from raftimpl.core import types as core
-from raftimpl.core.checks import INVARIANTS, one_vote_a_term, terms_never_go_back
-from raftimpl.core.raft import Raft
-from raftimpl.core.types import Step as CoreStep
-from raftproof.errors import unknown_name
-from raftproof.model import Deliver, Network, Property, Scope, always, always_step, sometimes
+from raftproof.model import Network, Property, Scope, sometimes
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.contract import contract
-from raftproof.raft.fault_tolerance import availability
-from raftproof.raft.process import Announcement, Crash, ModelInput, Node, is_delivery, members_in, whole
-from raftproof.raft.progress import progress
-from raftproof.raft.refinement import refines
-from raftproof.raft.system import Committed, History, Read
-from raftspec import properties
-from raftspec.quorum import majority
-
-Nothing = tuple[None, ...]
-P = TypeVar("P", bound=Predicate)
-
-
-STATE_INVARIANTS: list[Property] = []
-"""Filled by `@invariant`, in the order of this file."""
-
-DEFAULT = Bounds()
-
-
-def invariant(
-    entry: properties.RaftProperty, over: Scope, view: View | None = None, ghost_view: View | None = None
-) -> Callable[[P], P]:
-    """Register a predicate as the check of a property of the catalogue. It must hold in every state."""
-
-    def add(predicate: P) -> P:
-        checked = always(entry.name, predicate, over, source=entry.description, view=view, ghost_view=ghost_view)
-        STATE_INVARIANTS.append(checked)
-        return predicate
-
-    return add
-
-
-def is_leader(node: Node) -> bool:
-    return node.server.role is core.Role.LEADER
-
-
-# Views: a predicate is evaluated once per distinct view, not once per combination of states
-
-
-def log_of(node: Node) -> core.Entries:
-    return whole(node.server.log)
-
-
-def entries_on_disk(node: Node) -> core.Entries:
-    return whole(node.disk.log)
-
-
-def applied(node: Node) -> core.Entries:
-    return node.applied
-
-
-def leadership(node: Node) -> tuple[int, core.Entries] | None:
-    return (node.server.current_term, whole(node.server.log)) if is_leader(node) else None
-
-
-def nothing(_: Any) -> None:
-    """Return nothing: the predicate does not depend on it."""
-
-
-def entries_committed(history: History) -> core.Entries:
-    return tuple(committed.entry for committed in history.committed)
-
-
-# Safety: the five properties of the paper's Figure 3
-
-
-@invariant(properties.ELECTION_SAFETY, "cluster", nothing, attrgetter("elected"))
-def election_safety(_: Nothing, elected: tuple[tuple[int, int], ...]) -> bool:
-    terms = [term for term, _ in elected]
-    return len(set(terms)) == len(terms)
-
-
-@invariant(properties.LOG_MATCHING, "pair", log_of)
-def log_matching(a: core.Entries, b: core.Entries) -> bool:
-    pairs = list(zip(a, b, strict=False))
-    same_term = [index for index, (x, y) in enumerate(pairs, 1) if x.term == y.term]
-    return all(x == y for x, y in pairs[: max(same_term, default=0)])
-
-
-@invariant(properties.LEADER_COMPLETENESS, "cluster", leadership, attrgetter("committed"))
-def leader_completeness(leaders: tuple[tuple[int, core.Entries] | None, ...], committed: tuple[Committed, ...]) -> bool:
-    return all(
-        log[index : index + 1] == (known.entry,)
-        for term, log in filter(None, leaders)
-        for index, known in enumerate(committed)
-        if term >= known.term
-    )
-
-
-@invariant(properties.STATE_MACHINE_SAFETY, "cluster", applied, entries_committed)
-def state_machine_safety(applied: tuple[core.Entries, ...], committed: core.Entries) -> bool:
-    return all(log == committed[: len(log)] for log in applied)
-
-
-# Guarantees for users
-
-
-@invariant(properties.APPLIED_ENTRIES_ARE_A_COMMON_PREFIX, "pair", applied)
-def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> bool:
-    shorter = min(len(a), len(b))
-    return a[:shorter] == b[:shorter]
-
-
-def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
-    """Return the property that an applied entry is never lost, for a cluster within these bounds."""
-
-    def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
-        voters = members_in(committed, bounds).voters
-        needed = majority(len(voters))
-        if bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
-            needed = len(voters) - needed + 1
-        return all(
-            sum(disks[server][index : index + 1] == (entry,) for server in voters) >= needed
-            for index, entry in enumerate(committed)
-        )
-
-    checked = properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST
-    return always(
-        checked.name,
-        are_kept,
-        "cluster",
-        source=checked.description,
-        view=entries_on_disk,
-        ghost_view=entries_committed,
-    )
-
-
-@invariant(properties.LINEARIZABLE_READS, "cluster", nothing, attrgetter("reads"))
-def linearizable_reads(_: Nothing, reads: tuple[Read, ...]) -> bool:
-    return all(read.answered_from is None or read.answered_from >= read.committed_before for read in reads)
-
-
-@invariant(properties.DISK_HOLDS_DURABLE_STATE, "process")
-def disk_holds_durable_state(node: Node) -> bool:
-    return node.disk == core.durable(node.server)
-
-
-# Witnesses
+from raftproof.raft.process import Crash, Node, is_delivery
+from raftproof.raft.properties.views import (
+    applied,
+    entries_committed,
+    is_leader,
+    log_of,
+    nothing,
+)
 
 
 class Witness(NamedTuple):
@@ -168,9 +38,8 @@ def witness(
     ghost_view: View | None = None,
 ) -> Witness:
     """Return a witness. A predicate over steps takes the node before, the input and the step."""
-    return Witness(
-        sometimes(name, predicate, over, view=view, ghost_view=ghost_view, symmetric=over == "step"), possible
-    )
+    checked = sometimes(name, predicate, over, view=view, ghost_view=ghost_view, symmetric=(over == "step"))
+    return Witness(checked, possible)
 
 
 def may_install_snapshots(bounds: Bounds) -> bool:
@@ -196,7 +65,9 @@ def refuses_stale_log(before: Node, input: Any, step: Any) -> bool:
     """Return whether a server with a free vote rejects a candidate whose log is behind (section 5.4.1)."""
     if not is_delivery(input, core.RequestVote):
         return False
-    request, log, after = input.message, before.server.log, step.state.server
+    request = input.message
+    log = before.server.log
+    after = step.state.server
     is_behind = (request.last_log_term, request.last_log_index) < (log.last_term, log.last_index)
     return is_behind and request.term == after.current_term and after.voted_for is None
 
@@ -350,67 +221,3 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
             entries_committed,
         ),
     )
-
-
-# All properties
-
-
-def core_invariant(
-    name: str, holds: Callable[[core.ServerState, CoreStep], bool], also_across_crashes: bool
-) -> Property:
-    """Return an invariant of the core's steps as a property of the model's steps."""
-
-    def predicate(before: Node, input: ModelInput | Deliver, step: Any) -> bool:
-        server = step.state.server
-        if server is before.server and not step.outputs:
-            return True  # nothing happened, so nothing broke
-        crashes = isinstance(input, Crash | Announcement) or before.crash_after is not None
-        return (crashes and not also_across_crashes) or holds(before.server, CoreStep(server, step.outputs))
-
-    return always_step(name, predicate, source=properties.CATALOGUE[name].description, symmetric=True)
-
-
-ACROSS_CRASHES = (terms_never_go_back, one_vote_a_term)
-
-CORE_INVARIANTS = [core_invariant(name, holds, holds in ACROSS_CRASHES) for name, holds in INVARIANTS.items()]
-
-
-def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
-    """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
-
-    If a step breaks several properties, the first one is reported.
-    """
-    return (
-        *STATE_INVARIANTS,
-        *CORE_INVARIANTS,
-        acknowledged_writes_are_never_lost(bounds),
-        refines(bounds.servers, bounds.spares),
-        *contract(bounds),
-    )
-
-
-def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
-    """Return the properties that need a run or a search from every state. They suit only small bounds."""
-    return progress(bounds, variant), availability(bounds, variant)
-
-
-def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return a safety property, or one that is checked only on request. Raises UsageError."""
-    known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
-    if name not in known:
-        raise unknown_name("property", name, known)
-    return known[name]
-
-
-SAFETY = safety()
-"""The safety properties of a cluster within the default bounds."""
-
-
-def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
-    """Return all properties within these bounds: safety properties and possible witnesses.
-
-    Linearizable Reads is left out without reads, because nothing could violate it.
-    """
-    checked = [each for each in safety(bounds) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name]
-    witnesses = (*WITNESSES, *witnesses_of_changes(bounds.servers))
-    return (*checked, *(witness.property for witness in witnesses if witness.possible(bounds)))

@@ -20,12 +20,13 @@ text_of = RaftLabels().value
 
 
 class CoreCall(NamedTuple):
-    """A step of the core without a crash. `input` is the message itself if there is a `sender`."""
+    """A step of the core without a crash."""
 
     bounds: Bounds
     before: Node
     sender: int | None
     input: Any
+    """The message itself if there is a `sender`, else the timeout or the request."""
     after: Node
     outputs: tuple[core.Output, ...]
 
@@ -35,6 +36,7 @@ class CoreCall(NamedTuple):
         return members_in(whole(self.before.server.log), self.bounds)
 
     def sent(self, kind: Any) -> list[Any]:
+        """Return the sent messages of a type."""
         return [out.message for out in self.outputs if isinstance(out, core.Send) and isinstance(out.message, kind)]
 
 
@@ -100,7 +102,7 @@ def no_disruption(call: CoreCall) -> Iterator[str]:
         if leads(before):
             yield "it leads, but starts an election"
         if request.is_transfer:
-            yield "it claims that the leader has asked for its election"
+            yield "it says that the leader has asked for its election"
         if call.bounds.pre_vote and not has_won_pre_vote(call):
             yield "it starts an election without the pre-votes of a majority"
 
@@ -161,7 +163,7 @@ CLAUSES: dict[properties.RaftProperty, Clause] = {
 NOT_OF_THE_CORE = Crash | Announcement
 
 
-def contract(bounds: Bounds) -> list[Property]:
+def contract_properties(bounds: Bounds) -> list[Property]:
     """Return the clauses as properties of a cluster's steps."""
     return [property_of(entry, clause, bounds) for entry, clause in CLAUSES.items()]
 
@@ -174,6 +176,7 @@ def property_of(entry: properties.RaftProperty, clause: Clause, bounds: Bounds) 
             return next(clause(CoreCall(bounds, before, input.sender, input.message, step.state, step.outputs)), None)
         return next(clause(CoreCall(bounds, before, None, input, step.state, step.outputs)), None)
 
-    return always_step(
-        entry.name, lambda *step: fault(*step) is None, source=entry.description, symmetric=True, explain=fault
-    )
+    def holds(before: Node, input: Any, step: Any) -> bool:
+        return fault(before, input, step) is None
+
+    return always_step(entry.name, holds, source=entry.description, symmetric=True, explain=fault)

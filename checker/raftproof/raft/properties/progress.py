@@ -42,14 +42,30 @@ class StuckError(Exception):
     """The cluster makes no progress; the text says how."""
 
 
+class AnsweredRead(NamedTuple):
+    """A read that a server has answered."""
+
+    server: int
+    request_id: int
+
+
 class Quiet(NamedTuple):
-    """A cluster without messages in flight, and the reads that were answered on the way, as (server, request id)."""
+    """A cluster without messages in flight, and the reads that were answered on the way."""
 
     nodes: Nodes
-    answered: frozenset[tuple[int, int]]
+    answered: frozenset[AnsweredRead]
 
 
-def progress(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+class Effects(NamedTuple):
+    """The result of a step of one server."""
+
+    node: Node
+    deliveries: list[tuple[int, Deliver]]
+    """The inputs that its messages cause, each with its receiver."""
+    reads: list[AnsweredRead]
+
+
+def progress_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return the property that the cluster makes progress from every state, once the network is calm."""
     cluster = CalmCluster(bounds, variant)
 
@@ -92,7 +108,7 @@ class CalmCluster:
 
     def settle(self, nodes: Nodes) -> Quiet:
         """Let time pass until there is a leader, every member has caught up, and no read waits."""
-        answered: frozenset[tuple[int, int]] = frozenset()
+        answered: frozenset[AnsweredRead] = frozenset()
         for _ in range(MAX_HEARTBEATS):
             after = self._next_round(nodes)
             if after is None:
@@ -117,6 +133,7 @@ class CalmCluster:
         raise StuckError("no leader is elected")
 
     def _missing(self, nodes: Nodes) -> str | None:
+        """Return why the cluster has not settled yet, None if it has."""
         leader = leader_of(nodes)
         if leader is None:
             return "no leader stays"
@@ -148,10 +165,11 @@ class CalmCluster:
 
     def _read_and_write(self, nodes: Nodes) -> None:
         """Read at all members at once, and then write. A write could push a read that is stuck."""
-        members = sorted(self._leader_and_members(nodes)[1].members)
+        _, configuration = self._leader_and_members(nodes)
+        members = sorted(configuration.members)
         after = self._request(nodes, [(pid, core.ReadRequest(FIRST_READ_ID + pid)) for pid in members])
         for pid in members:
-            if (pid, FIRST_READ_ID + pid) not in after.answered:
+            if AnsweredRead(pid, FIRST_READ_ID + pid) not in after.answered:
                 raise StuckError(f"a new read at s{pid} is never answered")
         commands = {pid: b"n%d" % pid for pid in members}
         after = self._request(nodes, [(pid, core.ClientRequest(command)) for pid, command in commands.items()])
@@ -177,7 +195,8 @@ class CalmCluster:
         applied = len(nodes[leader].applied)
         for _ in range(MAX_ATTEMPTS):
             nodes = self._request(nodes, [(asked, core.ClientRequest(None, change))]).nodes
-            later_entries = nodes[self._leader_and_members(nodes)[0]].applied[applied:]
+            leader, _ = self._leader_and_members(nodes)
+            later_entries = nodes[leader].applied[applied:]
             if any(entry.configuration == changed(members, change) for entry in later_entries):
                 return nodes
         raise StuckError(f"s{asked} {LABELS.input(core.ClientRequest(None, change))} in vain")
@@ -202,7 +221,7 @@ class CalmCluster:
         """Give inputs to servers, and deliver all messages that follow."""
         now = list(nodes)
         hears_leader = leader_of(nodes) is not None
-        answered: set[tuple[int, int]] = set()
+        answered: set[AnsweredRead] = set()
         queue = deque(inputs)
         for _ in range(MAX_DELIVERIES):
             pid, input = queue.popleft()
@@ -214,10 +233,7 @@ class CalmCluster:
                 return Quiet(tuple(now), frozenset(answered))
         raise StuckError(f"the servers answer each other without end: s{pid} {LABELS.input(input)}")
 
-    def _execute(
-        self, node: Node, input: Any, hears_leader: bool
-    ) -> tuple[Node, list[tuple[int, Deliver]], list[tuple[int, int]]]:
-        """Return the node after a step, the deliveries that it causes, and the reads that it answers."""
+    def _execute(self, node: Node, input: Any, hears_leader: bool) -> Effects:
         pid = node.server.id
         try:
             step: Any = self._process.step(replace(node, hears_leader=hears_leader), input)
@@ -226,5 +242,5 @@ class CalmCluster:
         except Exception as error:
             raise StuckError(f"s{pid} {LABELS.input(input)}, and raises {describe(error)}") from None
         deliveries = [(to, Deliver(pid, message)) for to, message in step.sends]
-        reads = [(pid, output.request_id) for output in step.outputs if isinstance(output, core.ReadReady)]
-        return step.state, deliveries, reads
+        reads = [AnsweredRead(pid, output.request_id) for output in step.outputs if isinstance(output, core.ReadReady)]
+        return Effects(step.state, deliveries, reads)

@@ -1,0 +1,81 @@
+"""The properties that the model checker checks for Raft. `raftspec.properties` has their names and meanings.
+
+- `invariants`: predicates on the cluster and its history, such as Election Safety.
+- `refinement`: every step is a sequence of actions of the specification.
+- `contract`: the outputs of every step are those that the driver needs.
+- `progress`, `availability`: the cluster can go on from every state. They are slow, and checked only on request.
+- `witnesses`: situations that a check must reach.
+"""
+
+from raftimpl.core.raft import Raft
+from raftproof.errors import unknown_name
+from raftproof.model import Property
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.properties.availability import availability_property
+from raftproof.raft.properties.contract import contract_properties
+from raftproof.raft.properties.invariants import CORE_INVARIANTS, STATE_INVARIANTS, acknowledged_writes_are_never_lost
+from raftproof.raft.properties.progress import progress_property
+from raftproof.raft.properties.refinement import refines
+from raftproof.raft.properties.witnesses import WITNESSES, witnesses_of_changes
+from raftspec import properties
+
+DEFAULT = Bounds()
+
+
+def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
+    """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
+
+    Args:
+        bounds: The cluster. Some properties depend on its size and its limits.
+
+    Returns:
+        The properties, the most important first: if a step violates several, the first one is reported.
+
+    Example:
+        >>> [each.name for each in safety(Bounds(servers=5))][:3]
+        ['Election Safety', 'Log Matching', 'Leader Completeness']
+    """
+    return (
+        *STATE_INVARIANTS,
+        *CORE_INVARIANTS,
+        acknowledged_writes_are_never_lost(bounds),
+        refines(bounds.servers, bounds.spares),
+        *contract_properties(bounds),
+    )
+
+
+def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:
+    """Return the properties that need a run or a search from every state. They suit only small bounds."""
+    return progress_property(bounds, variant), availability_property(bounds, variant)
+
+
+def property_named(name: str, bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return a safety property, or one that is checked only on request. Raises UsageError."""
+    known = {checked.name: checked for checked in (*safety(bounds), *on_request(bounds, variant))}
+    if name not in known:
+        raise unknown_name("property", name, known)
+    return known[name]
+
+
+SAFETY = safety()
+"""The safety properties of a cluster within the default bounds."""
+
+
+def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
+    """Return all properties within these bounds: safety properties and possible witnesses.
+
+    Args:
+        bounds: The bounds of the check.
+
+    Returns:
+        The properties of `safety`, then the situations that a check within the bounds must reach. Linearizable Reads is
+        left out without reads, because nothing could violate it.
+
+    Example:
+        >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]
+        >>> "A server restarts after a vote" in names, "Linearizable Reads" in names
+        (True, False)
+    """
+    checked = [each for each in safety(bounds) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name]
+    witnesses = (*WITNESSES, *witnesses_of_changes(bounds.servers))
+    return (*checked, *(witness.property for witness in witnesses if witness.possible(bounds)))

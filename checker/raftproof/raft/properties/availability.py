@@ -1,0 +1,222 @@
+"""Availability: from every reachable state, any majority can commit a new write.
+
+The other servers fail permanently, and all messages in flight are lost; the survivors keep their state. A depth-first
+search then looks for one behaviour in which they commit a new write. `raftproof.raft.fault_tolerance` runs the same
+search for any number of failures.
+"""
+
+from collections.abc import Callable, Iterable, Iterator
+from functools import cache
+from itertools import combinations
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import RaftError, Role
+from raftproof.engine import Counterexample
+from raftproof.engine.counterexamples import only_sends
+from raftproof.engine.result import GlobalState
+from raftproof.engine.semantics import Semantics, Successor, describe
+from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest
+from raftspec import properties
+from raftspec.quorum import majority
+
+MORE_TERMS = 2
+"""Number of additional terms in which the survivors may start elections."""
+
+NEW_WRITE = b"new"
+"""Command of the write requested after the failure; the run before uses w1, w2, ..."""
+
+NO_NEW_WRITE = "No New Write"
+"""Property whose counterexample is a behaviour that reaches the goal."""
+
+AVAILABILITY = properties.AVAILABILITY.name
+
+FAILED = None
+
+Situation = tuple[Node | None, ...]
+"""The states of all servers by id just after the failure; FAILED for those that failed."""
+
+TICK_EVERY = 256
+"""Number of visited states between two checks of the time."""
+
+Nodes = tuple[Node, ...]
+
+
+class UnfinishedError(Exception):
+    """An exploration ended before it had an answer; the text says why."""
+
+
+class NonRaisingProcess(RaftProcess):
+    """A server that skips steps in which the core raises. Only broken variants have such steps."""
+
+    def inputs(self, node: Node) -> Iterable[ModelInput]:
+        # Ignoring a candidate is like losing its message, so it leads to no other situation.
+        return (input for input in super().inputs(node) if input != HearsLeader())
+
+    def step(self, node: Node, input: ModelInput | Deliver) -> Step | Deferral:
+        try:
+            return super().step(node, input)
+        except RaftError:
+            return DEFER
+
+
+class Survivor(NonRaisingProcess):
+    """A server after the failure, or FAILED. `bounds` are those of the run before."""
+
+    def inputs(self, node: Node | None) -> Iterable[ModelInput]:
+        if node is FAILED:
+            return
+        if node.server.role is Role.LEADER:
+            yield core.HeartbeatTimeout()
+            yield core.ClientRequest(NEW_WRITE)
+        elif node.server.current_term < self.bounds.terms + MORE_TERMS:
+            yield core.ElectionTimeout()
+
+    def step(self, node: Node | None, input: ModelInput | Deliver) -> Step | Deferral:
+        return DEFER if node is FAILED else super().step(node, input)
+
+
+class OneNewWrite:
+    """The scenario after the failure. The ghost says whether the new write was requested."""
+
+    initial = False
+
+    def observe(
+        self, asked: bool, pid: int, before: Node, input: ModelInput | Deliver, step: Step
+    ) -> bool | Prohibition:
+        is_asked_now = isinstance(input, core.ClientRequest)
+        return FORBID if asked and is_asked_now else asked or is_asked_now
+
+
+class Continuations:
+    """Searches for continuations after failures, from any situation that a run has reached.
+
+    `tick` is called regularly; it may raise UnfinishedError.
+    """
+
+    def __init__(self, bounds: Bounds, variant: type[Raft], tick: Callable[[], None]) -> None:
+        survivor = Survivor(bounds.raft(variant), bounds)
+        self._semantics = Semantics(System([survivor] * bounds.all_servers, scenario=OneNewWrite()))
+        self._tick = tick
+        self.hopeless: set[GlobalState] = set()
+        """Fully explored states that cannot reach the goal, with all their successors."""
+
+    def search(self, situation: Situation) -> Counterexample | None:
+        """Return a behaviour that leads to the goal, None if there is none within the bounds.
+
+        Raises UnfinishedError if a step raises unexpectedly, because then the answer is unknown.
+        """
+        start = GlobalState(situation, frozenset(), OneNewWrite.initial)
+        visited = {start}
+        path: list[Successor] = []
+        branches = [self._successors(start)]
+        while branches:
+            successor = next(branches[-1], None)
+            if successor is None:
+                branches.pop()
+                del path[-1:]
+            elif reaches_goal(successor.step):
+                events, steps, states, _ = zip(*path, successor, strict=True)
+                return Counterexample(NO_NEW_WRITE, (start, *states), events, steps)
+            elif successor.state and successor.state not in visited and successor.state not in self.hopeless:
+                visited.add(successor.state)
+                path.append(successor)
+                branches.append(self._successors(successor.state))
+                if len(visited) % TICK_EVERY == 0:
+                    self._tick()
+        self.hopeless |= visited
+        return None
+
+    def _successors(self, state: GlobalState) -> Iterator[Successor]:
+        """Yield the successors of a state, the likeliest to reach the goal first.
+
+        If a step only sends, yield it alone: on a network that only grows, its result can do everything that this state
+        can.
+        """
+        successors = list(self._semantics.successors(state))
+        for successor in successors:
+            if successor.error is not None:
+                raise UnfinishedError(f"a server raised {describe(successor.error)}")
+            if only_sends(state, successor):
+                return iter([successor])
+        return iter(sorted(successors, key=lambda successor: order_of(state, successor)))
+
+
+def order_of(state: GlobalState, successor: Successor) -> tuple[bool, bool, bool, int, int]:
+    """Return a sort key that puts the likeliest successors first; it does not affect the answer.
+
+    Deliveries come before timeouts. Leaders continue before elections start, and confirm their leadership by heartbeats
+    before they receive a write. Among the other servers, those with the most up-to-date logs are elected first.
+    """
+    pid, input, _ = successor.event
+    node: Node = state.processes[pid]  # type: ignore[assignment]
+    server = node.server
+    return (
+        not isinstance(input, Deliver),
+        server.role is not Role.LEADER,
+        isinstance(input, core.ClientRequest),
+        -server.log.last_term,
+        -server.log.last_index,
+    )
+
+
+def reaches_goal(step: Step | None) -> bool:
+    """Return whether a leader applies the new write in this step."""
+    if step is None:
+        return False
+    after: Node = step.state  # type: ignore[assignment]
+    return after.server.role is Role.LEADER and any(
+        isinstance(output, core.Apply) and output.entry.command == NEW_WRITE for output in step.outputs
+    )
+
+
+def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
+    """Return the property that any majority can commit a new write, from every state. It searches in each state."""
+    continuations = Continuations(bounds, variant, lambda: None)
+    raft = bounds.raft()
+
+    @cache
+    def is_stuck(situation: Situation) -> bool:
+        return has_majority(situation, raft) and continuations.search(situation) is None
+
+    def explain(nodes: Nodes, _: object) -> str | None:
+        # Few survivors first: a search without success visits all their behaviours.
+        situations = (each for failures in reversed(range(len(nodes))) for each in after_failures(nodes, failures))
+        try:
+            stuck = next(filter(is_stuck, situations), None)
+        except UnfinishedError as error:
+            return f"on the way to a new write, {error}"
+        if stuck is None:
+            return None
+        names = " and ".join(f"s{node.server.id}" for node in stuck if node is not FAILED)
+        return f"if all messages are lost now, {names} alone cannot commit a write in {MORE_TERMS} more terms"
+
+    source = properties.AVAILABILITY.description
+    return always(
+        AVAILABILITY,
+        lambda *state: explain(*state) is None,
+        "cluster",
+        source=source,
+        view=at_rest,
+        ghost_view=lambda _: None,
+        explain=explain,
+    )
+
+
+def after_failures(nodes: Nodes, failures: int) -> Iterator[Situation]:
+    """Yield the situations after `failures` failures, one for each subset of failed servers."""
+    for failed in combinations(range(len(nodes)), failures):
+        yield tuple(FAILED if pid in failed else node for pid, node in enumerate(nodes))
+
+
+def has_majority(situation: Situation, raft: Raft) -> bool:
+    """Return whether the survivors include a majority of the voters, as known to the possible leader."""
+    survivors = {node.server.id: node.server for node in situation if node is not FAILED}
+    candidates = [server for server in survivors.values() if raft.may_campaign(server)]
+    if not candidates:
+        return False
+    latest = max(candidates, key=lambda server: (server.log.last_term, server.log.last_index))
+    voters = raft.configuration(latest).voters
+    return len(voters & survivors.keys()) >= majority(len(voters))

@@ -1,0 +1,147 @@
+"""The invariants of a cluster: predicates that must hold in every state, or for every step.
+
+To add one, name it in `raftspec.properties`, and write a predicate with `@invariant` here. A predicate over the
+"cluster" gets the views of all servers and the view of the history; one over a "pair" gets the views of two servers.
+"""
+
+from collections.abc import Callable
+from operator import attrgetter
+from typing import Any, TypeVar
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import INVARIANTS, one_vote_a_term, terms_never_go_back
+from raftimpl.core.types import Step as CoreStep
+from raftproof.model import Deliver, Property, Scope, always, always_step
+from raftproof.model.properties import Predicate, View
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.process import Announcement, Crash, ModelInput, Node, members_in
+from raftproof.raft.properties.views import (
+    LeaderView,
+    applied,
+    entries_committed,
+    entries_on_disk,
+    leadership,
+    log_of,
+    nothing,
+)
+from raftproof.raft.system import Committed, Election, Read
+from raftspec import properties
+from raftspec.quorum import majority
+
+Nothing = tuple[None, ...]
+P = TypeVar("P", bound=Predicate)
+
+
+STATE_INVARIANTS: list[Property] = []
+"""Filled by `@invariant`, in the order of this file."""
+
+
+def invariant(
+    entry: properties.RaftProperty, over: Scope, view: View | None = None, ghost_view: View | None = None
+) -> Callable[[P], P]:
+    """Register a predicate as the check of a property of the catalogue. It must hold in every state."""
+
+    def add(predicate: P) -> P:
+        checked = always(entry.name, predicate, over, source=entry.description, view=view, ghost_view=ghost_view)
+        STATE_INVARIANTS.append(checked)
+        return predicate
+
+    return add
+
+
+# Safety: the paper's Figure 3. Leader Append-Only is about steps, so it is among the core's invariants.
+
+
+@invariant(properties.ELECTION_SAFETY, "cluster", nothing, attrgetter("elected"))
+def election_safety(_: Nothing, elected: tuple[Election, ...]) -> bool:
+    terms = [term for term, _ in elected]
+    return len(set(terms)) == len(terms)
+
+
+@invariant(properties.LOG_MATCHING, "pair", log_of)
+def log_matching(a: core.Entries, b: core.Entries) -> bool:
+    pairs = list(zip(a, b, strict=False))
+    same_term = [index for index, (x, y) in enumerate(pairs, 1) if x.term == y.term]
+    return all(x == y for x, y in pairs[: max(same_term, default=0)])
+
+
+@invariant(properties.LEADER_COMPLETENESS, "cluster", leadership, attrgetter("committed"))
+def leader_completeness(leaders: tuple[LeaderView | None, ...], committed: tuple[Committed, ...]) -> bool:
+    return all(
+        log[index : index + 1] == (known.entry,)
+        for term, log in filter(None, leaders)
+        for index, known in enumerate(committed)
+        if term >= known.term
+    )
+
+
+@invariant(properties.STATE_MACHINE_SAFETY, "cluster", applied, entries_committed)
+def state_machine_safety(applied: tuple[core.Entries, ...], committed: core.Entries) -> bool:
+    return all(log == committed[: len(log)] for log in applied)
+
+
+# Guarantees for users
+
+
+@invariant(properties.APPLIED_ENTRIES_ARE_A_COMMON_PREFIX, "pair", applied)
+def applied_entries_are_a_common_prefix(a: core.Entries, b: core.Entries) -> bool:
+    shorter = min(len(a), len(b))
+    return a[:shorter] == b[:shorter]
+
+
+def acknowledged_writes_are_never_lost(bounds: Bounds) -> Property:
+    """Return the property that an applied entry is never lost, for a cluster within these bounds."""
+
+    def are_kept(disks: tuple[core.Entries, ...], committed: core.Entries) -> bool:
+        voters = members_in(committed, bounds).voters
+        needed = majority(len(voters))
+        if bounds.changes:  # a majority of another configuration may have it, which overlaps with each majority here
+            needed = len(voters) - needed + 1
+        return all(
+            sum(disks[server][index : index + 1] == (entry,) for server in voters) >= needed
+            for index, entry in enumerate(committed)
+        )
+
+    checked = properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST
+    return always(
+        checked.name,
+        are_kept,
+        "cluster",
+        source=checked.description,
+        view=entries_on_disk,
+        ghost_view=entries_committed,
+    )
+
+
+@invariant(properties.LINEARIZABLE_READS, "cluster", nothing, attrgetter("reads"))
+def linearizable_reads(_: Nothing, reads: tuple[Read, ...]) -> bool:
+    return all(read.answered_from is None or read.answered_from >= read.committed_before for read in reads)
+
+
+@invariant(properties.DISK_HOLDS_DURABLE_STATE, "process")
+def disk_holds_durable_state(node: Node) -> bool:
+    return node.disk == core.durable(node.server)
+
+
+# The invariants of the core's steps, which a real server checks too
+
+
+def core_invariant(
+    name: str, holds: Callable[[core.ServerState, CoreStep], bool], also_across_crashes: bool
+) -> Property:
+    """Return an invariant of the core's steps as a property of the model's steps."""
+
+    def predicate(before: Node, input: ModelInput | Deliver, step: Any) -> bool:
+        server = step.state.server
+        if server is before.server and not step.outputs:
+            return True  # nothing happened, so nothing broke
+        crashes = isinstance(input, Crash | Announcement) or before.crash_after is not None
+        return (crashes and not also_across_crashes) or holds(before.server, CoreStep(server, step.outputs))
+
+    return always_step(name, predicate, source=properties.CATALOGUE[name].description, symmetric=True)
+
+
+ACROSS_CRASHES = (terms_never_go_back, one_vote_a_term)
+"""The invariants that must also hold between the states before and after a crash."""
+
+CORE_INVARIANTS = [core_invariant(name, holds, holds in ACROSS_CRASHES) for name, holds in INVARIANTS.items()]

@@ -1,0 +1,46 @@
+"""Views: the part of a server or of the history that a predicate depends on.
+
+A predicate is evaluated once for each distinct view, not once for each combination of states. The less a view shows,
+the faster the check.
+"""
+
+from typing import Any, NamedTuple
+
+from raftimpl.core import types as core
+from raftproof.raft.process import Node, whole
+from raftproof.raft.system import History
+
+
+def is_leader(node: Node) -> bool:
+    return node.server.role is core.Role.LEADER
+
+
+class LeaderView(NamedTuple):
+    """The term and the whole log of a leader."""
+
+    term: int
+    log: core.Entries
+
+
+def log_of(node: Node) -> core.Entries:
+    return whole(node.server.log)
+
+
+def entries_on_disk(node: Node) -> core.Entries:
+    return whole(node.disk.log)
+
+
+def applied(node: Node) -> core.Entries:
+    return node.applied
+
+
+def leadership(node: Node) -> LeaderView | None:
+    return LeaderView(node.server.current_term, whole(node.server.log)) if is_leader(node) else None
+
+
+def nothing(_: Any) -> None:
+    """Return nothing: the predicate does not depend on it."""
+
+
+def entries_committed(history: History) -> core.Entries:
+    return tuple(committed.entry for committed in history.committed)
