@@ -1,18 +1,15 @@
 """Send a report to stdout or to a file, as the options say."""
 
-import json
-from collections.abc import Iterable
-from dataclasses import asdict
 from pathlib import Path
 from typing import Any
 
-import msgspec
 import typer
 
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.files import write_file
 from raftproof.judgement import Judgement, document_of
 from raftproof.report import SCHEMA
+from raftproof.report.commands.json_text import json_text
 from raftproof.version import __version__
 
 STDOUT = "-"
@@ -49,14 +46,3 @@ def write_or_print(text: str, path: Path | None) -> None:
         write_file(path, text)
     else:
         typer.echo(text, nl=False)
-
-
-def json_text(document: dict[str, Any]) -> str:
-    try:
-        return msgspec.json.format(msgspec.json.encode(document), indent=2).decode() + "\n"
-    except UnicodeEncodeError:  # a file name may be invalid Unicode
-        return json.dumps(document, indent=2, default=asdict) + "\n"
-
-
-def json_lines(documents: Iterable[dict[str, Any]]) -> str:
-    return "".join(msgspec.json.encode(document).decode() + "\n" for document in documents)

@@ -46,7 +46,7 @@ from raftproof.raft.properties.availability import (
     after_failures,
     reaches_goal,
 )
-from raftproof.report.fault_tolerance import example_lines, verdict_of, wrong_cells
+from raftproof.report.commands.fault_tolerance import example_lines, verdict_of, wrong_cells
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 

@@ -38,7 +38,7 @@ CAUGHT = {
     "vote-for-whoever-asks-first": (5, "trace"),
     "snapshot-has-uncommitted-members": (3, "trace"),
 }
-"""By mutant: in a cluster of how many servers, and by which judge, it is found out."""
+"""By mutant: the number of servers, and the check that finds it."""
 
 SEEDS = range(1, 61)
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
@@ -123,7 +123,7 @@ def test_what_the_command_finds_can_be_done_again(tmp_path: Path, capsys: pytest
 @pytest.mark.parametrize(
     ("options", "what"),
     [
-        (["--servers", "0"], "from 1 to"),
+        (["--servers", "0"], "invalid --servers 0: expected 1 to 9"),
         (["--seconds", "-1"], "invalid --seconds -1: expected a number above 0"),
         (["--seconds", "0"], "invalid --seconds 0: expected a number above 0"),
         (["--seconds", "nan"], "invalid --seconds nan: expected a number above 0"),

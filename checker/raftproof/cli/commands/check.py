@@ -13,9 +13,8 @@ from raftproof.budget import Limits, available_cores, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, with_bounds
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
-from raftproof.cli.output import STDOUT, print_text
+from raftproof.cli.output import STDOUT, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.cli.results import report
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
 from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.errors import UsageError
@@ -32,6 +31,7 @@ from raftproof.raft.suite import run_suite
 from raftproof.raft.suite_results import collect_results
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
+from raftproof.report.commands.results import result_report
 from raftproof.report.commands.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
 from raftproof.report.text import counted
 from raftproof.tasks import LocalTasks, Tasks, tasks_on
@@ -185,9 +185,10 @@ def check_suite(options: CheckOptions) -> int:
         results = collect_results(
             suite, running, lambda exploration, result: echo(exploration_line(exploration, result))
         )
-        echo()
-        fields = {"explorations": exploration_documents(results)}
-        report(results.overall, results.violated_bounds, options.variant, options.json, options.save, fields)
+    echo()
+    report = result_report(results.overall, results.violated_bounds, options.variant, options.save)
+    write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
+    print_text(report.text, options.json)
     return EXIT_CODES[results.overall.verdict]
 
 
@@ -216,7 +217,9 @@ def check_bounds(
     else:
         with progress_on_stderr("check") as progress:
             result = problem.check((), workers=options.workers, progress=progress, **asdict(options.limits))
-    report(result, bounds, options.variant, options.json, options.save)
+    report = result_report(result, bounds, options.variant, options.save)
+    write_json(report.document, options.json)
+    print_text(report.text, options.json)
     if graph_line:
         print_text(f"\n{graph_line}", options.json)
     return EXIT_CODES[result.verdict]

@@ -9,8 +9,7 @@ from raftproof.cli.progress import progress_on_stderr
 from raftproof.files import require_writable
 from raftproof.raft.fault_tolerance import RUNS, explore_failures, runs_with_changes
 from raftproof.raft.rules import variant_name, variant_named
-from raftproof.report.commands.failure_tables import fault_tolerance_text
-from raftproof.report.fault_tolerance import document_of, verdict_of
+from raftproof.report.commands.fault_tolerance import document_of, fault_tolerance_text, verdict_of
 
 MAX_SERVERS = o.CLUSTER.option("N", "Largest cluster size. [default: 5; with --changes, 3]")
 

@@ -10,12 +10,12 @@ from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.cli.results import recorded_and_saved
 from raftproof.files import require_folder, require_writable
 from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftproof.raft.mutants.runner import check_mutants, check_mutants_on_workers, verdict_of_mutants
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.report.commands.mutants import mutant_document, mutant_list, mutants_text
+from raftproof.report.commands.results import recorded_and_saved
 from raftproof.tasks import tasks_on
 
 NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default: all]")
@@ -61,7 +61,8 @@ def mutants(
     for row in rows:
         counterexample = None
         if row.result.counterexample:
-            counterexample, _ = recorded_and_saved(row.result.counterexample, row.mutant.bounds, row.mutant.name, save)
+            saved = recorded_and_saved(row.result.counterexample, row.mutant.bounds, row.mutant.name, save)
+            counterexample = saved.document
         documents.append(mutant_document(row, counterexample))
     write_document("mutants", {"rows": documents}, json)
     print_text(mutants_text(rows), json)

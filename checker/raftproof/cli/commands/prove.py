@@ -8,12 +8,13 @@ import typer
 
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
-from raftproof.cli.output import json_text, print_text, write_document
+from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
 from raftproof.prove import Outcome, check_quorum_rule, check_weights, prove_quorums, prove_raft
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_document, load_certificate
+from raftproof.report.commands.json_text import json_text
 from raftproof.report.commands.proofs import rule_report, theorems_report, weights_report
 from raftproof.tasks import tasks_on
 

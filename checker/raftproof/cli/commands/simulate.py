@@ -8,14 +8,15 @@ from raftproof.budget import Progress
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, with_bounds
 from raftproof.cli.exits import EXIT_CODES
-from raftproof.cli.output import json_lines
+from raftproof.cli.output import print_text, write_json
 from raftproof.cli.progress import progress_on_stderr, rate
-from raftproof.cli.results import report
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, require_writable, write_file
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftproof.raft.simulation import SHARES, Recorder, budgets
 from raftproof.raft.walks import RaftWalks
+from raftproof.report.commands.json_text import json_lines
+from raftproof.report.commands.results import result_report
 from raftproof.tasks import tasks_on
 from raftproof.version import __version__
 
@@ -85,7 +86,9 @@ def simulate(
             result = simulation.run(seed, walks, progress, recorder)
     if recorder and trace:
         write_file(trace, json_lines(recorder.lines))
-    report(result, bounds, variant, json, save)
+    report = result_report(result, bounds, variant, save)
+    write_json(report.document, json)
+    print_text(report.text, json)
     return EXIT_CODES[result.verdict]
 
 

@@ -8,12 +8,13 @@ import typer
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, with_bounds
 from raftproof.cli.exits import SUCCESS
-from raftproof.cli.output import json_lines, write_or_print
+from raftproof.cli.output import write_or_print
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.conformance.vectors.document import lines
 from raftproof.conformance.vectors.selection import select
 from raftproof.conformance.vectors.transitions import transitions
 from raftproof.files import require_writable
+from raftproof.report.commands.json_text import json_lines
 from raftproof.version import __version__
 
 
