@@ -40,6 +40,8 @@ from raftimpl.store.errors import RequestError
 from raftimpl.store.machine import NO_BATCH, Machine, decode_member_change
 from raftimpl.store.requests import LeaseExpire, Member, MemberChange, Response, Write
 
+FSYNC_METRIC = "etcd_disk_wal_fsync_duration_seconds"
+
 FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
 """The same as in etcd."""
 
@@ -89,9 +91,7 @@ class Node:
         self.lessor = Lessor(loop.time)
         self.leader_changes = 0
         self.failed_proposals = 0
-        self.fsyncs = Histogram(
-            "etcd_disk_wal_fsync_duration_seconds", "Durations of fsyncs.", buckets=FSYNC_BUCKETS_S, registry=None
-        )
+        self.fsyncs = Histogram(FSYNC_METRIC, "Durations of fsyncs.", buckets=FSYNC_BUCKETS_S, registry=None)
         self.timing = timing
         self.limits = limits
         self._loop = loop
