@@ -95,7 +95,7 @@ def test_every_property_holds_and_every_witness_is_found(bounds: Bounds) -> None
     result = check(raft_system(bounds), raft_properties(bounds))
     assert_holds(result)
     names = {checked.name for checked in result.properties}
-    assert {claim.name for claim in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
+    assert {checked.name for checked in SAFETY} - names == (set() if bounds.reads else {"Linearizable Reads"})
 
 
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])

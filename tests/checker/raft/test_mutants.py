@@ -153,8 +153,8 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
 @pytest.mark.thorough(but=["count-old-votes"])
 @pytest.mark.parametrize("mutant", [mutant for mutant in HARMFUL if mutant.name not in LONG], ids=name_of)
 def test_exact_mode_finds_the_shortest(mutant: Mutant) -> None:
-    claims = [property_named(mutant.violates, mutant.bounds, mutant.variant)]
-    found = check(raft_system(mutant.bounds, mutant.variant), claims, mode="exact").counterexample
+    chosen = [property_named(mutant.violates, mutant.bounds, mutant.variant)]
+    found = check(raft_system(mutant.bounds, mutant.variant), chosen, mode="exact").counterexample
     assert found is not None
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])
 
@@ -169,8 +169,8 @@ def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
 @pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
 def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
     """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""
-    claims = [property_named(mutant.violates, mutant.bounds)]
-    result = check(raft_system(mutant.bounds), claims, max_states=3_000)
+    chosen = [property_named(mutant.violates, mutant.bounds)]
+    result = check(raft_system(mutant.bounds), chosen, max_states=3_000)
     assert result.verdict in {"holds", "inconclusive"}
 
 
@@ -205,10 +205,10 @@ class PersistVoteMuchLater(Raft):
 )
 def test_a_step_is_torn_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:
     bounds = Bounds(servers=servers, terms=1, entries=0, crashes=1, torn_steps=True)
-    claims = [checked for checked in safety(bounds) if checked.name == name]
-    assert check(raft_system(bounds, variant), claims).verdict == "violated"
+    chosen = [checked for checked in safety(bounds) if checked.name == name]
+    assert check(raft_system(bounds, variant), chosen).verdict == "violated"
     whole = Bounds(servers=servers, terms=1, entries=0, crashes=1)
-    assert check(raft_system(whole, variant), claims).verdict == "holds"
+    assert check(raft_system(whole, variant), chosen).verdict == "holds"
 
 
 def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:
@@ -221,10 +221,10 @@ def test_a_mutant_changes_one_or_two_rules_and_nothing_else() -> None:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("claim", SAFETY, ids=lambda claim: claim.name)
-def test_every_safety_property_is_violated_by_some_mutant(claim: Property) -> None:
+@pytest.mark.parametrize("checked", SAFETY, ids=lambda checked: checked.name)
+def test_every_safety_property_is_violated_by_some_mutant(checked: Property) -> None:
     """A property that nothing can violate checks nothing."""
-    mutant = MUTANTS[VIOLATED_BY[claim.name]]
-    found = explore_mutant(mutant, claim.name).counterexample
+    mutant = MUTANTS[VIOLATED_BY[checked.name]]
+    found = explore_mutant(mutant, checked.name).counterexample
     assert found is not None
-    assert found.violated == claim.name
+    assert found.violated == checked.name

@@ -376,8 +376,8 @@ def test_torn_steps_are_among_them() -> None:
         return refinement(3).holds(before, input, step)
 
     bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False)
-    claim = Property(NAME, safety()[-1].kind, "step", judged)
-    assert check(raft_system(bounds), [claim], mode="exact", max_states=20_000).counterexample is None
+    checked = Property(NAME, safety()[-1].kind, "step", judged)
+    assert check(raft_system(bounds), [checked], mode="exact", max_states=20_000).counterexample is None
     assert sum(bool(step.sends) for step in torn) > 10
 
 
@@ -448,7 +448,7 @@ def test_the_verdict_does_not_depend_on_names(judged: tuple[Node, Any, Step]) ->
     assert JUDGE.holds(*judged) == (JUDGE.explanation(*judged) is None)
 
 
-# What every check claims
+# The property in every check
 
 
 def test_the_actions_without_ghosts_do_all_that_is_real() -> None:

@@ -18,8 +18,8 @@ from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterPr
 from raftproof.conformance.lockstep.adapter_check import check_adapter
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
 from raftproof.conformance.lockstep.schedules import read_schedule
-from raftproof.conformance.lockstep.script_judge import SCRIPTS, judge_script
 from raftproof.conformance.lockstep.seeds import SeedJudge, judge_seeds
+from raftproof.conformance.scripts.api import SCRIPTS, judge_script
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file

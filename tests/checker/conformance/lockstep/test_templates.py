@@ -8,7 +8,7 @@ from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
 from raftproof.conformance.lockstep.api import judge_adapter
 from raftproof.conformance.lockstep.driver import LockstepPlan
-from raftproof.conformance.lockstep.script_judge import judge_script_on
+from raftproof.conformance.scripts.api import judge_script_on
 from tests.support import toolchains
 
 

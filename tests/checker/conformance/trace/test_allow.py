@@ -189,7 +189,7 @@ STEPS: dict[str, tuple[list[Record], list[str]]] = {
     "a message was never sent": (
         [header(network="fifo"), *ELECTION, gets(success("ca", 1, 1), LEADS)], ["receive-what-nobody-sent"]),
 }  # fmt: skip
-"""Traces that break no promise, and all conditions from which they differ."""
+"""Traces that violate no property, and all conditions from which they differ."""
 
 
 @pytest.mark.parametrize("what", STEPS)

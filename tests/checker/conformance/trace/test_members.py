@@ -185,11 +185,11 @@ REJECTED = {
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("what", REJECTED)
-def test_a_broken_promise_is_rejected_whatever_is_allowed(what: str, mode: str, tmp_path: Path) -> None:
-    steps, promise = REJECTED[what]
+def test_a_violated_property_is_rejected_whatever_is_allowed(what: str, mode: str, tmp_path: Path) -> None:
+    steps, violated = REJECTED[what]
     judgement = judged(tmp_path, trace(steps, mode), allow=CONDITIONS)
     assert judgement.rejection is not None, str(judgement)
-    assert (judgement.rejection.rule, judgement.checked) == (promise, len(steps) - 1)
+    assert (judgement.rejection.rule, judgement.checked) == (violated, len(steps) - 1)
 
 
 # The same in the format of etcd's raft

@@ -165,7 +165,7 @@ CHANGES = [
 def test_a_change_breaks_a_rule(
     name: str, place: int, path: str, value: Any, rule: str, answer: str, tmp_path: Path
 ) -> None:
-    """`rule` is that of the first difference, `answer` the promise that is broken; without one, the verdict."""
+    """`rule` is that of the first difference, `answer` the violated property; without one, the verdict."""
     records = with_change(file_of(name), place, path, value)
     require_difference(tmp_path, records, len(STORIES[name]) + place, rule, answer)
 

@@ -7,10 +7,10 @@ import pytest
 
 from raftproof.conformance import ScriptedCluster, judge_script
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep import reference_adapter, script
+from raftproof.conformance.lockstep import reference_adapter
 from raftproof.conformance.lockstep.protocol import AdapterError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.lockstep.script_judge import judge_script_on
+from raftproof.conformance.scripts.api import judge_script_on
 from raftproof.errors import UsageError
 from raftproof.raft.rules import variant_named
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed, lying
@@ -39,7 +39,7 @@ def test_a_minority_elects_no_leader() -> None:
 
 
 def test_a_flood_of_messages_ends_the_script(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(script, "MAX_DELIVERIES", 2)
+    monkeypatch.setattr("raftproof.conformance.scripts.cluster.MAX_DELIVERIES", 2)
     with pytest.raises(InconclusiveError, match="still send messages"):
         ScriptedCluster(ReferenceAdapter()).elect("1", "123")
 

@@ -6,10 +6,10 @@ from contextlib import closing
 from typing import NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep import figure_8
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.protocol import Adapter, StoppedError
-from raftproof.conformance.lockstep.script import ScriptedCluster
+from raftproof.conformance.scripts import figure_8
+from raftproof.conformance.scripts.cluster import ScriptedCluster
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.errors import unknown_name
 from raftproof.judgement import Judgement, Rejection

@@ -13,7 +13,7 @@ the schedule is never accepted.
 """
 
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep.script import ScriptedCluster
+from raftproof.conformance.scripts.cluster import ScriptedCluster
 from raftproof.refinement.steps import AppendEntries, AppendEntriesResponse, Message
 
 SERVERS = "12345"
