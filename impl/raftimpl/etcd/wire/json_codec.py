@@ -137,6 +137,8 @@ def fill(message: Message, value: object, level: int = 0) -> None:
     by_name = message.DESCRIPTOR.fields_by_name
     by_camel_case = message.DESCRIPTOR.fields_by_camelcase_name
     for name, each in value.items():
+        if not name.isascii():  # no field has such a name, and protobuf raises for a lone surrogate
+            continue
         field = by_name.get(name) or by_camel_case.get(name)
         if field is not None and each is not None:
             set_field(message, cast("FieldDescriptor", field), each, level)
@@ -175,6 +177,10 @@ QUOTED_INTEGER = re.compile(r"-?(0|[1-9][0-9]*)")
 """An integer in a string, the usual form of 64-bit numbers: JavaScript would round them."""
 
 
+LONE_SURROGATE = re.compile("[\ud800-\udfff]")
+"""JSON can express these, but UTF-8 cannot. Like Go, we replace them."""
+
+
 def scalar(field: FieldDescriptor, value: object) -> object:
     """Return the value of a field that is not a message. Integers may be in strings, and enums may be names."""
     if field.type == FieldDescriptor.TYPE_BYTES:
@@ -189,9 +195,10 @@ def scalar(field: FieldDescriptor, value: object) -> object:
     if field.type == FieldDescriptor.TYPE_BOOL:
         if type(value) is not bool:
             raise invalid_field(field, "true or false")
-    elif type(value) is not str:
+        return value
+    if type(value) is not str:
         raise invalid_field(field, "a string")
-    return value
+    return LONE_SURROGATE.sub("\N{REPLACEMENT CHARACTER}", value)
 
 
 def integer_within(field: FieldDescriptor, value: object, allowed: range) -> int:
@@ -205,7 +212,7 @@ def enum_number(field: FieldDescriptor, value: object) -> int:
     by_name = cast("EnumDescriptor", field.enum_type).values_by_name
     if type(value) is int and value in ENUM_NUMBERS:
         return value
-    if type(value) is str and value in by_name:
+    if type(value) is str and value.isascii() and value in by_name:
         return int(by_name[value].number)
     raise invalid_field(field, f"one of {', '.join(by_name)}")
 
