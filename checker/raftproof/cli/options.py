@@ -59,7 +59,7 @@ JsonOption = Annotated[
     str | None, OUTPUT.option("FILE", 'Write the result as JSON; "-" prints it instead of the text.')
 ]
 SaveOption = Annotated[
-    Path | None, OUTPUT.option("DIR", "Save counterexamples here: HTML, JSON for replay and explorer, ITF, Mermaid.")
+    Path | None, OUTPUT.option("DIR", "Save counterexamples here: JSON for replay, HTML, SVG, ITF, Mermaid.")
 ]
 
 SEED_HELP = "Seed of the random choices. [default: a new one]"

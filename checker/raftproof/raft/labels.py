@@ -1,4 +1,8 @@
-"""Shows Raft's states, inputs and messages in the terms of the paper."""
+"""The exact notation of Raft's states, inputs and messages, in the terms of the paper.
+
+A log is `[1:no-op 2:w1]`: the term and the command of each entry. The entries of a snapshot come before a `|`.
+Properties use this notation in their explanations; the sentences about steps are in `raftproof.report.narration`.
+"""
 
 import enum
 from collections.abc import Iterator
@@ -13,7 +17,6 @@ from raftproof.raft.process import Crash, CrashWithin, HearsLeader, Node, entrie
 INPUT_TEXTS = {
     core.ElectionTimeout: "has an election timeout",
     core.HeartbeatTimeout: "has a heartbeat timeout",
-    core.ClientRequest: "is asked by a client to write {1}",
     core.ReadRequest: "is asked by a client for linearizable read {0.request_id}",
     core.CheckQuorum: "has heard from no quorum for an election timeout",
     core.Compact: "compacts its log up to index {0.last_included_index}",
@@ -41,7 +44,8 @@ def is_worth_showing(value: frozenset[int] | tuple[int, ...]) -> bool:
 
 def changed_fields(before: core.ServerState, after: core.ServerState) -> Iterator[tuple[str, Any, Any]]:
     for field in msgspec.structs.fields(core.ServerState):
-        old, new = getattr(before, field.name), getattr(after, field.name)
+        old = getattr(before, field.name)
+        new = getattr(after, field.name)
         if old != new:
             yield field.name, old, new
 
@@ -62,9 +66,7 @@ class RaftLabels:
         """Return a value as short text; message fields with default values are left out."""
         match value:
             case core.Entry():
-                is_change_alone = value.configuration is not None and value.command is None
-                texts = ["" if is_change_alone else command_text(value.command), self._members(value.configuration)]
-                return f"{value.term}:{' '.join(filter(None, texts))}"
+                return self._entry(value)
             case core.Configuration():
                 return self._members(value)
             case core.Change(server, to):
@@ -88,19 +90,25 @@ class RaftLabels:
             case _:
                 return str(value)
 
-    def _members(self, configuration: core.Configuration | None) -> str:
+    def _entry(self, entry: core.Entry) -> str:
+        if entry.configuration is None:
+            return f"{entry.term}:{command_text(entry.command)}"
+        command = f"{command_text(entry.command)} " if entry.command else ""
+        return f"{entry.term}:{command}{self._members(entry.configuration)}"
+
+    def _members(self, configuration: core.Configuration) -> str:
         """Return the members as short text, such as {0, 1, 2; learners 3}."""
-        if configuration is None:
-            return ""
         learners = f"; learners {', '.join(map(str, sorted(configuration.learners)))}" if configuration.learners else ""
         return "{" + ", ".join(map(str, sorted(configuration.voters))) + learners + "}"
 
     def _stands_for(self, snapshot: core.Snapshot) -> str:
         """Return the entries in a snapshot, with its last index and term if they disagree."""
         entries = entries_in(snapshot.content)
-        last = (snapshot.last_included_index, snapshot.last_included_term)
-        said = "" if last == (len(entries), entries[-1].term if entries else 0) else " as index {} of term {}"
-        return " ".join(map(self.value, entries)) + said.format(*last)
+        text = " ".join(map(self.value, entries))
+        last_term = entries[-1].term if entries else 0
+        if (snapshot.last_included_index, snapshot.last_included_term) == (len(entries), last_term):
+            return text
+        return f"{text} as index {snapshot.last_included_index} of term {snapshot.last_included_term}"
 
     def _arguments(self, value: msgspec.Struct) -> list[str]:
         fields = msgspec.structs.fields(value)
@@ -115,11 +123,13 @@ class RaftLabels:
         if isinstance(input, Deliver):
             message: core.Message = input.message  # type: ignore[assignment]
             return f"receives {self.value(message)} from {self.process(input.sender)}"
-        if isinstance(input, core.ClientRequest) and input.change is not None:
+        if isinstance(input, core.ClientRequest):
+            if input.change is None:
+                return f"is asked by a client to write {command_text(input.command)}"
             return CHANGE_TEXTS[input.change.to].format(self.process(input.change.server))
         if isinstance(input, Crash) and input.commit_index:
             return f"{INPUT_TEXTS[Crash]}, with the saved commit index {input.commit_index}"
-        return INPUT_TEXTS[type(input)].format(input, command_text(getattr(input, "command", None)))
+        return INPUT_TEXTS[type(input)].format(input)
 
     def sends(self, sends: Any) -> list[str]:
         """Return nothing: most messages of a leader do not matter, and the others are shown when they arrive."""

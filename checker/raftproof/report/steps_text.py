@@ -43,7 +43,7 @@ def step_lines(narration: Narration, details: bool = False) -> Iterator[str]:
         else:
             yield from wrapped(sentence, prefix)
             if details or step.notes:
-                if step.input != step.text:
+                if not step.text.startswith(step.input):
                     yield from wrapped(step.input, DETAIL_INDENT, DETAIL_INDENT + "  ")
                 yield from wrapped_list(step.changes, ";", DETAIL_INDENT)
         for effect in step.effects:

@@ -609,4 +609,4 @@ def test_every_number_is_the_bound_of_its_name(command: list[str], capsys: pytes
 def test_the_bounds_name_what_there_is_besides(capsys: pytest.CaptureFixture[str]) -> None:
     more = ["--compactions", "1", "--transfers", "2", "--quorum-timeouts", "1"]
     _, out, _ = run([*SMALL, *more, "--servers", "1"], capsys)
-    assert "0 heartbeats, 1 compaction, 2 leadership transfers, 1 quorum timeout, at most" in out
+    assert "0 heartbeats, 1 compaction, 2 leadership transfers, 1 quorum timeout, at most" in " ".join(out.split())

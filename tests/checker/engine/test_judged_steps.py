@@ -52,7 +52,8 @@ def test_a_plain_initial_state_is_not_a_step(engine: str) -> None:
 
 
 def test_the_page_shows_a_violation_at_the_start() -> None:
-    assert "The initial state breaks No secret" in Explorer(System([TALKER]), [NO_SECRET]).page("").paragraphs[0]
+    page = Explorer(System([TALKER]), [NO_SECRET]).page("")
+    assert "The initial state breaks No secret" in page.narration.remarks[0]
 
 
 def test_the_page_does_not_take_messages_in_flight_for_a_start() -> None:

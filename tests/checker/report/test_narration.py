@@ -8,11 +8,13 @@ import pytest
 
 from raftproof import ModelError, Process, Send, Step, System, always, check, describe
 from raftproof.cli.main import main
-from raftproof.raft import Bounds, raft_system
+from raftproof.raft import MUTANTS, Bounds, raft_system
+from raftproof.raft.properties.progress import MAX_ATTEMPTS, progress_property
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.web.page import Page, to_json
+from raftproof.report.web.raft_explorer import RaftExplorer
 from tests.checker.report.stories import BOUNDS, WRONG_VOTE, lost_entry
 
 LOST = "Entry 1, the no-op of term 1, was committed in step 5. s1, the leader of term 2, has the no-op of term 2 there."
@@ -81,6 +83,25 @@ def test_commands_explain_within_100_columns(command: str, capsys: pytest.Captur
     out = capsys.readouterr().out
     below_the_table = out[out.find("Refused at") :] if command.startswith("mutants") else out
     assert "requires that a quorum" in unwrapped(below_the_table)
+
+
+def test_an_acknowledged_write_on_too_few_disks_is_named() -> None:
+    explorer = RaftExplorer(BOUNDS, "half-rounded-down")
+    narration = explorer.page("0i1", is_live=False).narration
+    texts = {note.property: note.text for note in narration.steps[-1].notes}
+    assert texts["Acknowledged Writes Are Never Lost"] == (
+        "Entry 1, the no-op of term 1, was committed in step 1. It is on the disk of s0 only."
+    )
+
+
+def test_a_cluster_without_progress_shows_what_was_tried() -> None:
+    mutant = MUTANTS["stickiness-blocks-transfer"]
+    stuck = progress_property(mutant.bounds, mutant.variant)
+    text = unwrapped(describe(check(raft_system(mutant.bounds, mutant.variant), [stuck], mode="reference")))
+    tried = text.partition("never ends Tried")[2]
+    assert tried.count("s0 has an election timeout") == 1
+    assert tried.count("over to s1; s0 has a heartbeat timeout") == MAX_ATTEMPTS
+    assert "client" not in tried, "reads and writes were tried too, but do not lead to this transfer"
 
 
 class Verbose(Process):

@@ -5,8 +5,8 @@ send heartbeats, and an election timeout expires only without a leader. This is 
 """
 
 from collections import deque
-from functools import cache
-from itertools import count
+from functools import cache, lru_cache
+from itertools import count, groupby
 from typing import Any, NamedTuple
 
 from msgspec.structs import replace
@@ -70,15 +70,15 @@ def progress_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     cluster = CalmCluster(bounds, variant)
 
     def explain(nodes: Nodes, _: None) -> str | None:
-        try:
-            cluster.serve_requests(cluster.settle(nodes).nodes)
-        except StuckError as error:
-            return f"if all messages are lost now, and none later, {error}"
-        return None
+        recording = RecordingCluster(bounds, variant)
+        reason = recording.why_stuck(nodes)
+        if reason is None:
+            return None
+        return f"if all messages are lost now, and none later, {reason}\n{recording.tried_text()}"
 
     return always(
         PROGRESS,
-        lambda *state: explain(*state) is None,
+        lambda nodes, _: cluster.why_stuck(nodes) is None,
         "cluster",
         source=properties.PROGRESS.description,
         view=at_rest,
@@ -105,6 +105,14 @@ class CalmCluster:
         self._step = cache(self._execute)
         self._next_round = cache(self._run_round)
         self.serve_requests = cache(self._serve_requests)
+
+    def why_stuck(self, nodes: Nodes) -> str | None:
+        """Return how the cluster fails to recover or to serve a request; None if it does both."""
+        try:
+            self.serve_requests(self.settle(nodes).nodes)
+        except StuckError as error:
+            return str(error)
+        return None
 
     def settle(self, nodes: Nodes) -> Quiet:
         """Let time pass until there is a leader, every member has caught up, and no read waits."""
@@ -244,3 +252,43 @@ class CalmCluster:
         deliveries = [(to, Deliver(pid, message)) for to, message in step.sends]
         reads = [AnsweredRead(pid, output.request_id) for output in step.outputs if isinstance(output, core.ReadReady)]
         return Effects(step.state, deliveries, reads)
+
+
+class Round(NamedTuple):
+    """Inputs in words, and the cluster before them and after all their messages; None if it got stuck on the way."""
+
+    before: Nodes
+    text: str
+    after: Nodes | None = None
+
+
+class RecordingCluster(CalmCluster):
+    """Remembers its inputs, to explain a violation. It is too slow for the search."""
+
+    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
+        super().__init__(bounds, variant)
+        self._next_round = lru_cache(maxsize=0)(self._run_round)  # a cached round would not be recorded
+        self._rounds: list[Round] = []
+
+    def _give(self, nodes: Nodes, inputs: list[tuple[int, Any]]) -> Quiet:
+        if len(inputs) > 1 and isinstance(inputs[0][1], core.HeartbeatTimeout):
+            text = "a round of heartbeats"
+        else:
+            text = " and ".join(f"s{pid} {LABELS.input(input)}" for pid, input in inputs)
+        self._rounds.append(Round(nodes, text))
+        quiet = super()._give(nodes, inputs)
+        self._rounds[-1] = Round(nodes, text, quiet.nodes)
+        return quiet
+
+    def tried_text(self) -> str:
+        """Return the rounds that lead to the last one. The others tried other requests from the same state."""
+        path = self._rounds[-1:]
+        for earlier in reversed(self._rounds[:-1]):
+            start = path[0].before
+            if earlier.after and earlier.after == start[: len(earlier.after)]:  # a new server may have joined since
+                path.insert(0, earlier)
+        texts = []
+        for text, same in groupby(each.text for each in path):
+            times = len(list(same))
+            texts.append(text if times == 1 else f"{text} ({times} times)")
+        return f"Tried, each with all messages that follow: {'; '.join(texts)}."

@@ -11,9 +11,10 @@ from raftimpl.core import types as core
 from raftproof.raft.labels import command_text
 from raftproof.raft.process import Node
 from raftproof.raft.properties.invariants import log_matching
-from raftproof.raft.properties.views import is_leader, log_of
+from raftproof.raft.properties.views import entries_on_disk, is_leader, log_of
 from raftproof.raft.system import History
 from raftproof.report.narration.records import COMMITTED_LANE, WHOLE_SERVER, NarratedStep, Place
+from raftspec import properties
 
 
 class Scene(NamedTuple):
@@ -70,6 +71,18 @@ def missing_entry(scene: Scene) -> Evidence | None:
     return None
 
 
+def entry_on_too_few_disks(scene: Scene) -> Evidence | None:
+    disks = [entries_on_disk(node) for node in scene.nodes]
+    holders = {
+        index: [pid for pid, disk in enumerate(disks) if disk[index - 1 : index] == (committed.entry,)]
+        for index, committed in enumerate(scene.history.committed, 1)
+    }
+    index = min(holders, key=lambda index: len(holders[index]))
+    names = " and ".join(f"s{pid}" for pid in holders[index])
+    where = f"It is on the disk of {names} only." if names else "It is on no disk."
+    return Evidence(f"{scene.committed_text(index)} {where}", [Place(COMMITTED_LANE, index)])
+
+
 def other_entry_applied(scene: Scene) -> Evidence | None:
     for node in scene.nodes:
         pid = node.server.id
@@ -104,10 +117,11 @@ def stale_read(scene: Scene) -> Evidence | None:
 
 
 EVIDENCE: dict[str, Callable[[Scene], Evidence | None]] = {
-    "Election Safety": two_leaders,
-    "Leader Completeness": missing_entry,
-    "State Machine Safety": other_entry_applied,
-    "Log Matching": different_logs,
-    "Linearizable Reads": stale_read,
+    properties.ELECTION_SAFETY.name: two_leaders,
+    properties.LEADER_COMPLETENESS.name: missing_entry,
+    properties.STATE_MACHINE_SAFETY.name: other_entry_applied,
+    properties.LOG_MATCHING.name: different_logs,
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name: entry_on_too_few_disks,
+    properties.LINEARIZABLE_READS.name: stale_read,
 }
 """By the name of the property. The others explain themselves, or are quoted."""

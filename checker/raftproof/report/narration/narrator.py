@@ -173,7 +173,7 @@ def ending_of(found: Counterexample) -> str:
 
 def breaks(name: str, explanation: str | None, source: str) -> Note:
     """Return the note that a step breaks a property. Without an explanation, it quotes the property's source."""
-    requirement = f"It requires: {source}" if source else ""
+    requirement = f"The property says: {source}" if source else ""
     return Note(name, f"This step breaks {name}", explanation or requirement)
 
 
