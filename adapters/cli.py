@@ -27,7 +27,7 @@ examples:
   python -m adapters etcd_raft
   python -m adapters etcd_raft --servers 5 --seed 7 -- -pre-vote
   python -m adapters etcd_raft --fault forget-vote
-  python -m adapters jgroups_raft --script figure-8
+  python -m adapters liferaft --script figure-8
   python -m adapters templates/go --check-adapter
 
 exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 5 differs
