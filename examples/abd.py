@@ -24,7 +24,9 @@ class State(NamedTuple):
 
 class Server:
     def __init__(self, servers, wrong):
-        self.servers, self.quorum, self.wrong = servers, servers // 2 + 1, wrong
+        self.servers = servers
+        self.quorum = servers // 2 + 1
+        self.wrong = wrong
 
     def initial(self, pid):
         return State(pid, (0, pid, None))
@@ -51,9 +53,11 @@ class Server:
 
     def store(self, state):
         """Begin the second phase: store the new value, or the newest one that was read, on a majority."""
-        counter, _, result = copy = max(copy for _, copy in state.copies)
+        copy = max(copy for _, copy in state.copies)
+        counter, _, result = copy
         if state.request.function == "write":
-            copy, result = (counter + 1, state.pid, state.request.value), None
+            copy = (counter + 1, state.pid, state.request.value)
+            result = None
         elif self.wrong:
             return self.answer(state, result)
         state = State(state.pid, max(state.copy, copy), state.request, stored=frozenset({state.pid}), result=result)

@@ -32,7 +32,8 @@ class Server:
         return ["times out"]
 
     def step(self, state, input):
-        term, given = state.current_term + TERMS, core.ElectionTimeout()
+        term = state.current_term + TERMS  # so that the term before it is positive too
+        given = core.ElectionTimeout()
         if isinstance(input, Deliver):
             nearest = term + (input.message.term - term + 1) % TERMS - 1
             given = core.Receive(input.sender, replace(input.message, term=nearest))
@@ -65,7 +66,8 @@ class Timing:
             return "elected"
         left, in_flight, timed_out = ghost
         if isinstance(input, Deliver):
-            return Round(left - (len(timed_out) > 1), in_flight - 1 + len(step.sends))
+            collisions = 1 if len(timed_out) > 1 else 0
+            return Round(left - collisions, in_flight - 1 + len(step.sends))
         if in_flight == 0 or (left and timed_out and pid not in timed_out):
             return Round(left, in_flight + len(step.sends), timed_out | {pid})
         return FORBID

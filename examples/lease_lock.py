@@ -11,7 +11,8 @@ from dataclasses import dataclass
 
 from raftproof import DEFER, Deliver, Network, Send, Step, System, always, check, describe, leads_to, sometimes
 
-LOCK, STORAGE = 0, 1
+LOCK = 0
+STORAGE = 1
 
 
 @dataclass(frozen=True)

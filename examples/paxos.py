@@ -12,7 +12,8 @@ from typing import NamedTuple
 from raftproof import DEFER, Network, Send, Step, System, check, describe
 from raftproof.model.clients import Client, RecordCalls, Register, Request, answered, linearizable
 
-SERVERS, QUORUM = 3, 2
+SERVERS = 3
+QUORUM = 2
 
 
 class State(NamedTuple):
@@ -46,7 +47,8 @@ class Server:
             case _ if state.is_decided:
                 return DEFER
             case Request(function="write") as write if state.proposal is None:
-                ballot, own = (state.ballot[0] + 1, state.pid), frozenset({(state.pid, state.accepted)})
+                ballot = (state.ballot[0] + 1, state.pid)
+                own = frozenset({(state.pid, state.accepted)})
                 state = state._replace(ballot=ballot, proposal=write, promises=own)
                 return Step(state, to_others(state, "prepare", ballot))
             case "prepare", ballot if ballot > state.ballot:

@@ -17,7 +17,8 @@ class Transaction(NamedTuple):
 
 class TransactionManager:
     def __init__(self, resources, needed):
-        self.resources, self.needed = range(1, resources + 1), needed
+        self.resources = range(1, resources + 1)
+        self.needed = needed
 
     def initial(self, pid):
         return Transaction()
@@ -46,10 +47,10 @@ class ResourceManager:
         return Step("prepared", [Send(0, "prepared")]) if input == "prepare" else Step("aborted")
 
 
-def permute(value, names):
-    """Rename the resource managers. Only the transaction contains their pids."""
+def permute(value, permutation):
+    """Permute the resource managers. Only the transaction contains their pids."""
     if isinstance(value, Transaction):
-        return value._replace(prepared=frozenset(names[pid] for pid in value.prepared))
+        return value._replace(prepared=frozenset(permutation[pid] for pid in value.prepared))
     return value
 
 

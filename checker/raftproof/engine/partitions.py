@@ -1,6 +1,8 @@
 """An exploration in partitions: parts that are explored separately, and together contain every behaviour.
 
-See "Partitions" in docs/design/exploration.md.
+The model says how it can be divided (`Partitionable`). `PartitionedCheck` explores each partition as a task, divides
+those again that run out of memory, and saves the finished ones in a `Checkpoint`. `combined` makes one result of them.
+These are not network partitions. See "Partitions" in docs/design/exploration.md.
 """
 
 import hashlib
@@ -17,13 +19,22 @@ import numpy as np
 
 from raftproof.budget import Budget, Limits
 from raftproof.engine.checking import NO_TRANSITION, verdict_of
-from raftproof.engine.result import PropertyResult, Result
+from raftproof.engine.result import Counterexample, PropertyResult, Result
+from raftproof.files import MIB
 from raftproof.tasks import Tasks, WorkerLostError
 
 Partition = tuple[int, ...]
-"""The choices that are fixed; () is the whole system."""
+"""The choices that are fixed. Their meaning is the model's."""
 
-MIN_PARTITION_BYTES = 400 << 20
+WHOLE: Partition = ()
+"""The undivided system."""
+
+Results = dict[Partition, Result | None]
+"""The partitions of a check. One has None if it has not run yet, or if its workers died."""
+
+CHECKSUM_BYTES = 32
+
+MIN_PARTITION_BYTES = 400 * MIB
 """Fewer partitions run at a time if each would get less memory. Python and its libraries need half of it."""
 
 
@@ -50,9 +61,8 @@ class PartitionTask(NamedTuple):
 
 
 def run_task(task: PartitionTask) -> Result:
-    return task.problem.check(
-        task.partition, **asdict(task.limits), workers=task.workers, fingerprints=bool(task.partition)
-    )
+    is_part = task.partition != WHOLE  # to count the combinations that partitions share once
+    return task.problem.check(task.partition, **asdict(task.limits), workers=task.workers, fingerprints=is_part)
 
 
 def lacks_memory(result: Result | None) -> bool:
@@ -71,32 +81,43 @@ class Checkpoint:
     """
 
     def __init__(self, folder: Path | None, problem: Partitionable, warn: Callable[[str], None]) -> None:
-        self._folder, self._problem, self._warn = folder, repr(problem), warn
+        self._folder = folder
+        self._problem = repr(problem)
+        self._warn = warn
         self._unsaved: dict[str, Result] = {}
 
-    def _name(self, partition: Partition, memory: int | None) -> str:
-        return hashlib.sha256(f"{self._problem} {partition} {memory}".encode()).hexdigest()[:32] + ".cell"
+    def _file_name(self, partition: Partition, memory: int | None) -> str:
+        """Return the name for a complete result (`memory` is None), or for one that was too large for this memory."""
+        digest = hashlib.sha256(f"{self._problem} {partition} {memory}".encode()).hexdigest()
+        return f"{digest[:32]}.cell"  # the suffix is older than the name "partition"
 
     def load(self, partition: Partition, memory: int | None) -> Result | None:
         """Return the result of a partition that is complete, or was too large for this memory."""
-        for name in (self._name(partition, None), self._name(partition, memory)):
-            if name in self._unsaved:
-                return self._unsaved[name]
-            with suppress(OSError, msgspec.DecodeError):
-                content = (self._folder / name).read_bytes() if self._folder else b""
-                if content[:32] == hashlib.sha256(name.encode() + content[32:]).digest():
-                    return msgspec.msgpack.decode(content[32:], type=SavedResult)
+        return self._read(self._file_name(partition, None)) or self._read(self._file_name(partition, memory))
+
+    def _read(self, name: str) -> Result | None:
+        if name in self._unsaved or self._folder is None:
+            return self._unsaved.get(name)
+        with suppress(OSError, msgspec.DecodeError):
+            content = (self._folder / name).read_bytes()
+            encoded = content[CHECKSUM_BYTES:]
+            if content[:CHECKSUM_BYTES] == checksum(name, encoded):
+                return msgspec.msgpack.decode(encoded, type=SavedResult)
         return None
 
     def save(self, partition: Partition, memory: int | None, result: Result) -> None:
-        if not result.counterexample and (result.complete or (memory and lacks_memory(result))):
-            self._unsaved[self._name(partition, None if result.complete else memory)] = result
+        """Keep a result if it would be the same next time. A violation is not kept: it has values of the model."""
+        if result.complete and not result.counterexample:
+            self._unsaved[self._file_name(partition, None)] = result
+        elif memory and lacks_memory(result):
+            self._unsaved[self._file_name(partition, memory)] = result
+        if self._folder is None:
+            return
         try:
-            while self._folder and self._unsaved:
-                name = next(iter(self._unsaved))
-                content = msgspec.msgpack.encode(self._unsaved[name])
+            for name in list(self._unsaved):
+                encoded = msgspec.msgpack.encode(self._unsaved[name])
                 with (self._folder / name).open("wb") as file:
-                    file.write(hashlib.sha256(name.encode() + content).digest() + content)
+                    file.write(checksum(name, encoded) + encoded)
                     file.flush()
                     os.fsync(file.fileno())
                 del self._unsaved[name]
@@ -104,6 +125,11 @@ class Checkpoint:
             self._warn(
                 f"cannot write to {self._folder}: {error.strerror}; partitions not saved so far: {len(self._unsaved)}"
             )
+
+
+def checksum(name: str, encoded: bytes) -> bytes:
+    """Return the checksum of a file. It includes the name, so the file cannot count for another partition."""
+    return hashlib.sha256(name.encode() + encoded).digest()
 
 
 @dataclass(frozen=True)
@@ -128,25 +154,24 @@ class PartitionedCheck:
         folder: Path | None = None,
         note: Callable[[str], None] = lambda _: None,
     ) -> None:
-        self._problem, self._tasks, self._limits, self._note = problem, tasks, limits, note
+        self._problem = problem
+        self._tasks = tasks
+        self._limits = limits
+        self._note = note
         self._checkpoint = Checkpoint(folder, problem, note)
         self._budget = Budget(limits, None)
 
     def run(self, min_partitions: int = 1) -> Result:
         """Return one result for all partitions. Ctrl-C makes it inconclusive, or is raised if there is none yet."""
-        partitions: list[Partition] = [()]
+        partitions = [WHOLE]
         while len(partitions) < min_partitions and self._problem.parts(partitions[0]):
-            partitions = [part for partition in partitions for part in self._problem.parts(partition)]
-        results: dict[Partition, Result | None] = dict.fromkeys(partitions)
-        shortest: dict[Partition, Result | None] = {(): None}
+            partitions = self._parts_of(partitions)
+        results: Results = dict.fromkeys(partitions)
         stop = "out of memory, or its workers were killed"
         try:
-            found = next(filter(None, (each.counterexample for each in self._explore(results))), None)
-            if found and () not in results:
-                self._note(f"{found.violated} is violated; searching all partitions for the shortest counterexample")
-                list(self._explore(shortest, found.length))
-                if any(result and result.counterexample for result in shortest.values()):
-                    results = shortest
+            found = next((each.counterexample for each in self._explore(results) if each.counterexample), None)
+            if found and WHOLE not in results:
+                results = self._shortest_violation(found) or results
         except KeyboardInterrupt:
             if not any(results.values()):
                 raise
@@ -155,14 +180,26 @@ class PartitionedCheck:
             raise WorkerLostError(f"the exploration ran {stop}")
         return combined([results[partition] for partition in sorted(results)], stop, self._budget.seconds)
 
-    def _explore(self, results: dict[Partition, Result | None], max_depth: int | None = None) -> Iterator[Result]:
-        """Yield and enter the results of partitions. A partition that is too large is replaced by its parts."""
-        partitions, width = list(results), self._tasks.width
+    def _shortest_violation(self, found: Counterexample) -> Results | None:
+        """Search again, so that the counterexample does not depend on which partition has finished first.
+
+        The undivided check comes first. If it is too large, its parts are searched to the depth of the known violation.
+        """
+        self._note(f"{found.violated} is violated; searching all partitions for the shortest counterexample")
+        results: Results = {WHOLE: None}
+        for _ in self._explore(results, found.length):
+            pass
+        return results if any(result and result.counterexample for result in results.values()) else None
+
+    def _explore(self, results: Results, max_depth: int | None = None) -> Iterator[Result]:
+        """Explore the partitions of `results`; enter and yield each result.
+
+        A partition that is too large is replaced by its parts. If it has none, it runs again alone, with all memory.
+        """
+        partitions = list(results)
+        max_width = self._tasks.width
         while partitions:
-            width, memory = min(width, len(partitions)), self._limits.max_memory
-            if memory and self._tasks.shares_memory:
-                width = max(1, min(width, memory // MIN_PARTITION_BYTES))
-                memory //= width
+            width, memory = self._share_memory(min(max_width, len(partitions)))
             for partition, result in self._run_all(partitions, width, memory, max_depth):
                 results[partition] = result
                 if result:
@@ -170,17 +207,30 @@ class PartitionedCheck:
                     is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(partition)
                     if is_hopeless or lacks_time(result):
                         return
-            large = [partition for partition in partitions if lacks_memory(results[partition])]
-            if divisible := [partition for partition in large if self._can_divide(partition)]:
-                partitions, width = (
-                    [part for partition in divisible for part in self._problem.parts(partition)],
-                    self._tasks.width,
-                )
+            too_large = [partition for partition in partitions if lacks_memory(results[partition])]
+            divisible = [partition for partition in too_large if self._can_divide(partition)]
+            if divisible:
+                partitions = self._parts_of(divisible)
+                max_width = self._tasks.width
                 results.update(dict.fromkeys(partitions))
                 for partition in divisible:
                     del results[partition]
-            else:  # a partition that runs alone gets all memory
-                partitions, width = large if width > 1 and self._tasks.shares_memory else [], 1
+            elif width > 1 and self._tasks.shares_memory:
+                partitions = too_large
+                max_width = 1
+            else:
+                return
+
+    def _share_memory(self, max_width: int) -> tuple[int, int | None]:
+        """Return how many partitions run at a time, and the memory of each."""
+        memory = self._limits.max_memory
+        if not (memory and self._tasks.shares_memory):
+            return max_width, memory
+        width = max(1, min(max_width, memory // MIN_PARTITION_BYTES))
+        return width, memory // width
+
+    def _parts_of(self, partitions: list[Partition]) -> list[Partition]:
+        return [part for partition in partitions for part in self._problem.parts(partition)]
 
     def _can_divide(self, partition: Partition) -> bool:
         """Return whether smaller partitions exist. They do not help if the libraries alone fill the memory."""
@@ -189,57 +239,76 @@ class PartitionedCheck:
     def _run_all(
         self, partitions: list[Partition], width: int, memory: int | None, max_depth: int | None
     ) -> Iterator[tuple[Partition, Result | None]]:
-        def task_of(partition: Partition) -> PartitionTask:
-            depth = max_depth if partition and max_depth else self._limits.max_depth
-            limits = replace(self._budget.remaining_limits(), max_memory=memory, max_depth=depth)
-            return PartitionTask(
-                self._problem, partition, limits, self._tasks.width // width if self._tasks.shares_memory else 1
-            )
+        """Yield the results of partitions: first those of the checkpoint, then the others as they finish."""
 
-        saved = {partition: result for partition in partitions if (result := self._checkpoint.load(partition, memory))}
+        def task_of(partition: Partition) -> PartitionTask:
+            depth = max_depth if max_depth and partition != WHOLE else self._limits.max_depth
+            limits = replace(self._budget.remaining_limits(), max_memory=memory, max_depth=depth)
+            threads = self._tasks.width // width if self._tasks.shares_memory else 1
+            return PartitionTask(self._problem, partition, limits, threads)
+
+        loaded = {partition: self._checkpoint.load(partition, memory) for partition in partitions}
+        saved = {partition: result for partition, result in loaded.items() if result}
         if saved:
             self._note(f"{len(saved)} of {len(partitions)} partitions were explored before")
         yield from saved.items()
+        # A task is made only when it starts, so that it gets the time that is left then.
         tasks = (task_of(partition) for partition in partitions if partition not in saved)
         for done, (task, result) in enumerate(self._tasks.completed(run_task, tasks, width), len(saved) + 1):
-            text = "its workers died"
             if result:
                 self._checkpoint.save(task.partition, memory, result)
-                ending = "violated" if result.counterexample else "too large" if lacks_memory(result) else result.limit
-                figures = f"{result.states:,} states, {result.seconds:.0f} s, {result.peak_memory >> 20:,} MiB"
-                text = f"{ending or 'complete'}, {figures}"
-            self._note(f"partition {done} of {len(partitions)} ({self._problem.name(task.partition)}): {text}")
+            name = self._problem.name(task.partition)
+            self._note(f"partition {done} of {len(partitions)} ({name}): {outcome_text(result)}")
             if result and lacks_time(result):
                 result = replace(result, limit=f"max_seconds={self._limits.max_seconds:g}")
             yield task.partition, result
 
 
+def outcome_text(result: Result | None) -> str:
+    if result is None:
+        return "its workers died"
+    if result.counterexample:
+        ending = "violated"
+    elif lacks_memory(result):
+        ending = "too large"
+    else:
+        ending = result.limit or "complete"
+    return f"{ending}, {result.states:,} states, {result.seconds:.0f} s, {result.peak_memory // MIB:,} MiB"
+
+
 def combined(partitions: Sequence[Result | None], stop: str, seconds: float, noun: str = "partitions") -> Result:
     """Return the result for a whole system. Partitions without a result have ended for the reason `stop`."""
-    results = list(filter(None, partitions))
+    results = [result for result in partitions if result]
     if len(partitions) == 1:
         return replace(results[0], seconds=seconds)
-    first = min(results, key=lambda result: result.counterexample.length if result.counterexample else math.inf)
-    found, complete = first.counterexample, all(partition and partition.complete for partition in partitions)
-    by_name = {checked.name: checked for result in (*results, first) for checked in result.properties}
+    # The result with the shortest counterexample, if any has one, gives the fields that are not combined.
+    main = min(results, key=lambda result: result.counterexample.length if result.counterexample else math.inf)
+    found = main.counterexample
+    completed = sum(result.complete for result in results)
+    complete = completed == len(partitions)
+    by_name: dict[str, PropertyResult] = {}
+    for result in (*results, main):
+        by_name.update({checked.name: checked for checked in result.properties})
     properties = tuple(combined_property(checked, results, complete) for checked in by_name.values())
-    limits = [stop] * (stop == "interrupted") + [result.limit for result in results if result.limit] + [stop]
     verdict = verdict_of(found, complete, properties)
-    warning = (
-        None if complete or found else f"{sum(r.complete for r in results)} of {len(partitions)} {noun} are complete"
-    )
-    if complete and all(result.warning == NO_TRANSITION for result in results):
+    limit = None
+    warning = None
+    if not complete and not found:
+        limits = [result.limit for result in results if result.limit]
+        limit = limits[0] if limits and stop != "interrupted" else stop
+        warning = f"{completed} of {len(partitions)} {noun} are complete"
+    elif complete and all(result.warning == NO_TRANSITION for result in results):
         verdict = "vacuous"
         warning = NO_TRANSITION
     return replace(
-        first,
+        main,
         verdict=verdict,
         mode=" and ".join(sorted({result.mode for result in results})),
         complete=complete,
-        limit=None if complete or found else limits[0],
+        limit=limit,
         states=sum(result.states for result in results),
         transitions=sum(result.transitions for result in results),
-        depth=first.depth if found else max(result.depth for result in results),
+        depth=main.depth if found else max(result.depth for result in results),
         local_states=sum(result.local_states for result in results),
         local_transitions=sum(result.local_transitions for result in results),
         local_tuples=count_combinations(results) if all(result.fingerprints for result in results) else None,
@@ -257,13 +326,20 @@ def combined(partitions: Sequence[Result | None], stop: str, seconds: float, nou
 
 
 def combined_property(checked: PropertyResult, results: Sequence[Result], complete: bool) -> PropertyResult:
-    """A claim holds if it does in every partition, a witness if it does in any."""
-    depths = [each.witness_depth for result in results for each in result.properties if each.name == checked.name]
-    if met := [depth for depth in depths if depth is not None]:
-        return replace(checked, verdict="holds", witness_depth=min(met))
+    """Combine the results of a property: `always` must hold in every partition, `sometimes` in any."""
+    depths: list[int] = []
+    for result in results:
+        for each in result.properties:
+            if each.name == checked.name and each.witness_depth is not None:
+                depths.append(each.witness_depth)
+    if depths:
+        return replace(checked, verdict="holds", witness_depth=min(depths))
     return checked if complete or checked.verdict == "violated" else replace(checked, verdict="inconclusive")
 
 
 def count_combinations(results: Sequence[Result]) -> int:
-    pairs = np.frombuffer(b"".join(result.fingerprints for result in results), "<u8").reshape(-1, 2)
-    return int(pairs[np.unique(pairs[:, 0], return_index=True)[1], 1].sum())
+    """Count the distinct combinations of all results, with their permutations; see `Result.fingerprints`."""
+    rows = np.frombuffer(b"".join(result.fingerprints for result in results), "<u8").reshape(-1, 2)
+    hashes, permutation_counts = rows.T
+    _, first_of_each = np.unique(hashes, return_index=True)
+    return int(permutation_counts[first_of_each].sum())

@@ -1,7 +1,7 @@
 """Linearizability as a property of a model (Herlihy and Wing, TOPLAS 1990).
 
 Clients report their operations as outputs of their steps, the scenario `RecordCalls` collects them, and `linearizable`
-judges them with a sequential model of the oracle, such as `Register`.
+judges them with a sequential model of `raftproof.history`, such as `Register`.
 """
 
 import dataclasses
@@ -16,14 +16,24 @@ from raftproof.history import UNKNOWN, ClientCall, KeyValue, Model, Operation, R
 from raftproof.history.models.base import LINEARIZABLE
 from raftproof.history.parts import parts_of
 from raftproof.history.values import distinct, to_hashable
-from raftproof.model import FORBID, Deliver, NoticingScenario, Property, Scenario, Send, Step, Value, always, sometimes
 from raftproof.model.equality import is_identical, require_identical
-from raftproof.model.system import noticing
+from raftproof.model.process import Deliver, Send, Step, Value
+from raftproof.model.properties import Property, always, sometimes
+from raftproof.model.system import FORBID, NoticingScenario, Scenario, noticing
 
 __all__ = [
-    "Client", "Invoke", "KeyValue", "RecordCalls", "Register", "Request", "Response", "Return", "answered",
-    "linearizable", "to_hashable",
-]  # fmt: skip
+    "Client",
+    "Invoke",
+    "KeyValue",
+    "RecordCalls",
+    "Register",
+    "Request",
+    "Response",
+    "Return",
+    "answered",
+    "linearizable",
+    "to_hashable",
+]
 
 
 class Invoke(Struct, frozen=True):
@@ -80,7 +90,8 @@ class Client:
         for each in operations:
             if not (isinstance(each, tuple) and 2 <= len(each) <= 4 and isinstance(each[1], str)):
                 raise ModelError(f"invalid operation {each!r}: expected (server, function[, value[, key]])")
-        self._operations, self._eager = operations, eager
+        self._operations = operations
+        self._eager = eager
 
     def initial(self, pid: int) -> Step:
         return self._continue(ClientState(pid))
@@ -106,16 +117,30 @@ class Client:
         return Step(replace(state, sent=state.sent + 1), (request,), (*outputs, Invoke(*operation)))
 
 
-class RecordedCall(Struct, frozen=True, cache_hash=True):
-    """An operation. `id` is its client and its number there; `after` has those that were answered when it began."""
+CallId = tuple[int, int]
+"""The pid of a client, and the number of one of its operations."""
 
-    id: tuple[int, int]
+
+class RecordedCall(Struct, frozen=True, cache_hash=True):
+    """An operation in the ghost.
+
+    It has no times, only the order that linearizability needs. So behaviours that differ in other ways share a ghost.
+    """
+
+    id: CallId
     operation: Operation
-    after: frozenset[tuple[int, int]]
+    after: frozenset[CallId]
+    """The operations that were answered when this one began."""
+
     result: Hashable = UNKNOWN
 
+    @property
+    def client(self) -> int:
+        client, _ = self.id
+        return client
+
     def __repr__(self) -> str:
-        return f"p{self.id[0]} {self.operation} → {'?' if self.result is UNKNOWN else repr(self.result)}"
+        return f"p{self.client} {self.operation} → {'?' if self.result is UNKNOWN else repr(self.result)}"
 
 
 class CallHistory(NamedTuple):
@@ -138,9 +163,10 @@ class RecordCalls(NoticingScenario):
         return (events, inner) if events or inner is not None else None
 
     def update(self, ghost: CallHistory, notice: Any) -> Value:
-        (calls, inner), (events, seen) = ghost, notice
-        if self._inner is not None and seen is not None:
-            inner = self._inner.update(inner, seen)
+        calls, inner = ghost
+        events, inner_notice = notice
+        if self._inner is not None and inner_notice is not None:
+            inner = self._inner.update(inner, inner_notice)
             if inner is FORBID or inner is None:
                 return inner
         for pid, output in events:
@@ -152,7 +178,8 @@ class RecordCalls(NoticingScenario):
 
 
 def with_output(calls: tuple[RecordedCall, ...], pid: int, output: Invoke | Return) -> tuple[RecordedCall, ...]:
-    own = [call for call in calls if call.id[0] == pid]
+    """Return the operations after a client has begun one, or got the result of its last one."""
+    own = [call for call in calls if call.client == pid]
     if isinstance(output, Invoke):
         done = frozenset(call.id for call in calls if call.result is not UNKNOWN)
         new = RecordedCall((pid, len(own)), Operation(output.function, output.key, output.value), done)
@@ -209,8 +236,9 @@ def require_distinct(calls: Sequence[RecordedCall]) -> None:
 
 def with_times(calls: Sequence[RecordedCall]) -> list[ClientCall]:
     """Return the operations as in a history, in the order of their invocations. Each completes as late as it can."""
-    invoked: dict[tuple[int, int], int] = {}
-    completed: dict[tuple[int, int], int] = {}
+    invoked: dict[CallId, int] = {}
+    completed: dict[CallId, int] = {}
+    # The sets `after` only grow with time, so their sizes give the order. A time is the number of earlier events.
     ordered = sorted(calls, key=lambda call: len(call.after))
     for call in ordered:
         for earlier in sorted(call.after - completed.keys()):
@@ -220,12 +248,13 @@ def with_times(calls: Sequence[RecordedCall]) -> list[ClientCall]:
         if call.result is not UNKNOWN:
             completed.setdefault(call.id, len(invoked) + len(completed))
     return [
-        ClientCall(number, call.id[0], call.operation, call.result, invoked[call.id], completed.get(call.id), line=0)
+        ClientCall(number, call.client, call.operation, call.result, invoked[call.id], completed.get(call.id), line=0)
         for number, call in enumerate(ordered)
     ]
 
 
 def has_order(model: Model, calls: Sequence[ClientCall]) -> bool:
+    """Search depth first for a linearization. The next operation must begin before any remaining one completes."""
     failed: dict[tuple[Value, frozenset[int]], Value] = {}
 
     def continues(state: Value, rest: Sequence[ClientCall]) -> bool:
@@ -236,7 +265,9 @@ def has_order(model: Model, calls: Sequence[ClientCall]) -> bool:
         if key in failed and is_identical(failed[key], state):  # a register that holds 1 equals one that holds True
             return False
         for call in rest:
-            after = model.step(state, call.operation, call.result) if call.invoked < min(completions) else None
+            if call.invoked >= min(completions):
+                continue
+            after = model.step(state, call.operation, call.result)
             if after is not None and continues(after, [other for other in rest if other is not call]):
                 return True
         failed[key] = state
@@ -251,9 +282,10 @@ def has_anomaly(model: Model, calls: Sequence[ClientCall]) -> bool:
 
 
 def linearizable(model: Model, name: str = "Linearizable") -> Property:
-    """Claim that the recorded operations are linearizable for a sequential model, such as `Register()`.
+    """Return the invariant that the recorded operations are linearizable.
 
-    For transactions, this is strict serializability. Raises ModelError for a model without `initial` or `step`.
+    `model` is sequential, such as `Register()`. For transactions, this is strict serializability. Raises ModelError for
+    a model without `initial` or `step`.
     """
     if not isinstance(model, Model):
         raise ModelError(f"invalid model {model!r}: expected an object such as Register() or KeyValue()")
@@ -268,12 +300,14 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
         return has_linearization(model, calls)
 
-    claim = always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
-    return dataclasses.replace(claim, witness=dataclasses.replace(answered(), name=f"{name!r} has an answer to judge"))
+    invariant = always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
+    # Operations that are never answered are linearizable too, so a server that never answers must not pass.
+    witness = dataclasses.replace(answered(), name=f"{name!r} has an answer to judge")
+    return dataclasses.replace(invariant, witness=witness)
 
 
 def answered(function: str | None = None) -> Property:
-    """Claim that an operation, with this function or any, is sometimes answered."""
+    """Return the property that an operation, with this function or any, is sometimes answered."""
 
     def holds(_: Any, calls: tuple[RecordedCall, ...]) -> bool:
         return any(function in (None, call.operation.function) and call.result is not UNKNOWN for call in calls)

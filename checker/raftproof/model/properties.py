@@ -1,4 +1,9 @@
-"""Properties to check: safety, witnesses, recoverability, liveness."""
+"""Properties to check: safety, witnesses, recoverability, liveness.
+
+A property is a predicate, its *scope* (the arguments that it gets), and its *kind* (where it must be true). No
+predicate sees the network. That lets the engines evaluate it once for all states with the same process states and
+ghost.
+"""
 
 import enum
 from collections.abc import Callable
@@ -35,32 +40,45 @@ RAISED = "No Exception"
 
 @dataclass(frozen=True)
 class Property:
-    """A named predicate and a claim about it. Use the functions of this module to create one.
-
-    - `over`: the arguments of the predicate. "process": one process's state; "pair": the states of two different
-      processes, in both orders; "cluster": the tuple of all states by pid, and the ghost; "step": a process's state
-      before, the input and the Step.
-    - `source`: where the property comes from.
-    - `view`, `ghost_view`: applied to states and ghost before the predicate. Explorers evaluate it once per distinct
-      view.
-    - `symmetric`: whether a predicate over steps is independent of process names.
-    - `explain`: takes the arguments of the predicate, and returns in words why they break the property.
-    - `trigger`, `unfair`: see `leads_to` and `eventually`.
-    - `witness`: a `sometimes` property without which this one says nothing; `check` checks it too.
-    """
+    """A named predicate, and where it must be true. Use the functions of this module to create one."""
 
     name: str
     kind: Kind
     over: Scope
+    """The arguments of the predicate.
+
+    - "process": one process's state.
+    - "pair": the states of two different processes, in both orders.
+    - "cluster": the tuple of all states by pid, and the ghost.
+    - "step": a process's state before, the input, and the Step.
+    """
+
     judge: Predicate
+    """The user's function. Engines call it through `predicate` or `says`."""
+
     source: str = ""
+    """Where the property comes from, such as a section of a paper."""
+
     view: View | None = None
+    """Applied to each process state before the predicate. Engines evaluate the predicate once per distinct view."""
+
     ghost_view: View | None = None
+    """The same for the ghost."""
+
     symmetric: bool = False
+    """Whether a predicate over steps is independent of process names."""
+
     explain: Explanation | None = None
+    """Takes the arguments of the predicate, and returns in words why they violate the property."""
+
     trigger: Predicate | None = None
+    """See `leads_to`."""
+
     unfair: Predicate | None = None
+    """See `eventually`."""
+
     witness: "Property | None" = None
+    """A `sometimes` property without which this one says nothing; `check` checks it too."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
@@ -145,7 +163,29 @@ def always(
     ghost_view: View | None = None,
     explain: Explanation | None = None,
 ) -> Property:
-    """Claim that the predicate is true in every reachable state. For the arguments, see `Property`."""
+    """Return an invariant: the predicate is true in every reachable state.
+
+    Args:
+        name: The name in results; unique within a check.
+        predicate: Returns True or False.
+        over: Its arguments. "process": the state of each process. "pair": the states of each two processes, in both
+            orders. "cluster": the tuple of all states by pid, and the ghost.
+        source: Where the property comes from, such as a section of a paper.
+        view: Reduces a process state to the part that the predicate gets. Fewer distinct views make a faster check.
+        ghost_view: The same for the ghost.
+        explain: Takes the arguments of the predicate, and returns in words why they violate the property.
+
+    Returns:
+        The property, for `check` or `simulate`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> one_leader = always("One Leader", lambda a, b: not (a == b == "leader"), over="pair")
+        >>> one_leader.predicate("leader", "follower")
+        True
+    """
     return Property(name, Kind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
 
 
@@ -157,10 +197,28 @@ def always_step(
     symmetric: bool = False,
     explain: Explanation | None = None,
 ) -> Property:
-    """Claim that predicate(before, input, step) is true of every step of any process.
+    """Return the property that `predicate(before, input, step)` is true of every step of any process.
 
     If a process starts with messages or outputs, that is a step too: its input is START, `before` is its first state.
-    `explain` takes the same arguments and returns in words why the claim is false.
+
+    Args:
+        name: The name in results; unique within a check.
+        predicate: Gets the state of a process, an input, and the Step that the process returns.
+        source: Where the property comes from, such as a section of a paper.
+        symmetric: Whether the predicate is independent of process names. That saves work with symmetry.
+        explain: Takes the same arguments, and returns in words why they violate the property.
+
+    Returns:
+        The property, for `check` or `simulate`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> from raftproof import Step
+        >>> monotonic = always_step("Never Decreases", lambda before, input, step: step.state >= before)
+        >>> monotonic.predicate(2, "reset", Step(0))
+        False
     """
     return Property(name, Kind.ALWAYS, "step", predicate, source, symmetric=symmetric, explain=explain)
 
@@ -175,45 +233,108 @@ def sometimes(
     ghost_view: View | None = None,
     symmetric: bool = False,
 ) -> Property:
-    """Claim that the predicate is true somewhere; otherwise the verdict is "vacuous"."""
+    """Return the property that the predicate is true somewhere. Without such a *witness*, the verdict is "vacuous".
+
+    Use it to show that a model reaches the situations that its invariants are about.
+
+    Args:
+        name: The name in results; unique within a check.
+        predicate: Returns True or False.
+        over: Its arguments; see `always`. With "step", see `always_step`.
+        source: Where the property comes from, such as a section of a paper.
+        view: See `always`.
+        ghost_view: See `always`.
+        symmetric: See `always_step`.
+
+    Returns:
+        The property, for `check` or `simulate`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> sometimes("A leader is elected", lambda state: state == "leader").predicate("leader")
+        True
+    """
     return Property(name, Kind.SOMETIMES, over, predicate, source, view, ghost_view, symmetric)
 
 
 def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
-    """Claim that a goal state remains reachable from every reachable state (AG EF goal).
+    """Return the property that a goal state remains reachable from every reachable state (AG EF goal).
 
     If the network may lose messages, the goal must be reachable even if all messages in it are lost now. On UNORDERED
     and FIFO networks, losses are events, so AG EF already includes them. On DUPLICATING networks, messages are
     never removed. There, the goal must be reachable from every reachable combination of process states and ghost with
     an empty network. Messages that are sent later may arrive.
 
-    Over "process" and "pair", the goal is reached when it is true of some process or pair.
+    Args:
+        name: The name in results; unique within a check.
+        goal: Returns True or False. Over "process" and "pair", it is enough that it is true of one.
+        over: The arguments of the goal; see `always`.
+        source: Where the property comes from, such as a section of a paper.
+
+    Returns:
+        The property, for `check`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> recoverable("Can Finish", lambda state: state == "done").goal_scope
+        'some process'
     """
     return Property(name, Kind.RECOVERABLE, over, goal, source)
 
 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
-    """Claim that in every reachable state, some event changes the state.
+    """Return the property that in every reachable state, some event changes the state.
 
-    A state in which `unless` is true of all processes (pairs, the cluster) is a proper end. A DUPLICATING network
-    can still deliver each message once for each time it was sent: a state that needs a duplicate is a deadlock.
-    `recoverable` finds the states that are stuck after a loss.
+    A DUPLICATING network can still deliver each message once for each time it was sent: a state that needs a duplicate
+    is a deadlock. `recoverable` finds the states that are stuck after a loss.
+
+    Args:
+        name: The name in results; unique within a check.
+        unless: A state in which this is true of all processes (pairs, the cluster) is a proper end.
+        over: The arguments of `unless`; see `always`.
+
+    Returns:
+        The property, for `check`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> no_deadlock(unless=lambda state: state == "done").name
+        'No Deadlock'
     """
     return Property(name, Kind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
 
 
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
-    """Claim that every weakly fair behaviour reaches the goal, in some process or pair (TLA+: <>goal).
-
-    For a goal of all processes, use over="cluster".
+    """Return the property that every weakly fair behaviour reaches the goal (TLA+: <>goal).
 
     Weak fairness means: a process that can always take an input takes one in the end, and a message that stays
     deliverable is delivered in the end. So a DUPLICATING network loses no message here; other lossy networks may
-    lose all. A duplicate may come, but need not. An input or Deliver for which `unfair(input)` is true need never
-    happen: use this for crashes.
+    lose all. A duplicate may come, but need not.
 
     On a DUPLICATING network, an input that only sends messages again happens in the end if it stays possible. A
     process cannot avoid its other inputs that way: declare those inputs unfair.
+
+    Args:
+        name: The name in results; unique within a check.
+        goal: Returns True or False. Over "process" and "pair", it is enough that it is true of one.
+        over: The arguments of the goal; see `always`. For a goal of all processes, use "cluster".
+        unfair: An input or Deliver for which this is true need never happen. Use it for crashes.
+
+    Returns:
+        The property, for `check`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> eventually("Elected", lambda state: state == "leader", unfair=lambda input: input == "crash").goal_scope
+        'some process'
     """
     return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
 
@@ -221,10 +342,24 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
 def leads_to(
     name: str, trigger: Predicate, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None
 ) -> Property:
-    """Claim that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
+    """Return the property that whenever the trigger is true, the goal is true then or later (TLA+: trigger ~> goal).
 
-    Both are about the same process or pair. Fairness is that of `eventually`. If the trigger is never true, the verdict
-    is "vacuous".
+    Args:
+        name: The name in results; unique within a check.
+        trigger: Returns True or False. If it is never true, the verdict is "vacuous".
+        goal: Returns True or False, for the same process or pair.
+        over: The arguments of both; see `always`.
+        unfair: See `eventually`, which has the same fairness.
+
+    Returns:
+        The property, for `check`.
+
+    Raises:
+        ValueError: The name is empty, or the arguments do not fit together.
+
+    Example:
+        >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").witness.name
+        "The trigger of 'Served' occurs"
     """
     witness = sometimes(f"The trigger of {name!r} occurs", trigger, over)
     return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, witness=witness)
