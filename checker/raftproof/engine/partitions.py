@@ -329,9 +329,8 @@ def combined_property(checked: PropertyResult, results: Sequence[Result], comple
     """Combine the results of a property: `always` must hold in every partition, `sometimes` in any."""
     depths: list[int] = []
     for result in results:
-        for each in result.properties:
-            if each.name == checked.name and each.witness_depth is not None:
-                depths.append(each.witness_depth)
+        same = [each for each in result.properties if each.name == checked.name]
+        depths += [each.witness_depth for each in same if each.witness_depth is not None]
     if depths:
         return replace(checked, verdict="holds", witness_depth=min(depths))
     return checked if complete or checked.verdict == "violated" else replace(checked, verdict="inconclusive")
