@@ -33,7 +33,8 @@ class Counter:
     """Counts to a limit; at `fails_at` its step raises. It tells its peer every number."""
 
     def __init__(self, limit: int, fails_at: int | None = None) -> None:
-        self.limit, self.fails_at = limit, fails_at
+        self.limit = limit
+        self.fails_at = fails_at
 
     def initial(self, pid: int) -> int:
         return 0
@@ -98,24 +99,26 @@ def test_a_step_property_sees_steps_that_change_nothing(mode: Any) -> None:
 
 @pytest.mark.parametrize("mode", [*MODES, "exact"])
 def test_a_step_property_may_explain_why_a_step_breaks_it(mode: Any) -> None:
-    claim = always_step(
+    checked = always_step(
         "Below two",
         lambda before, input, step: step.state < 2,
         explain=lambda before, input, step: f"{before} and then {input} is {step.state}",
     )
-    found = check(counters(), [always("Nothing", lambda state: True), claim], mode=mode).counterexample
+    found = check(counters(), [always("Nothing", lambda state: True), checked], mode=mode).counterexample
     assert found is not None
     assert found.explanation == "1 and then count is 2"
     assert counterexample_text(found, Narrator().counterexample(found)).endswith("\nStep 2: 1 and then count is 2")
     assert counterexample_document(found, Narrator().counterexample(found))["explanation"] == "1 and then count is 2"
-    walked = simulate(counters(), [claim], seed=1, steps=20, walks=1).counterexample
+    walked = simulate(counters(), [checked], seed=1, steps=20, walks=1).counterexample
     assert walked is not None
     assert walked.explanation == "1 and then count is 2"
 
 
 def test_a_property_of_states_may_explain_itself() -> None:
-    claim = always("Close", lambda a, b: a - b < 20, "pair", view=lambda n: 10 * n, explain=lambda a, b: f"{a} and {b}")
-    assert check(counters(), [claim]).counterexample.explanation == "20 and 0"
+    checked = always(
+        "Close", lambda a, b: a - b < 20, "pair", view=lambda n: 10 * n, explain=lambda a, b: f"{a} and {b}"
+    )
+    assert check(counters(), [checked]).counterexample.explanation == "20 and 0"
     found = check(counters(), [always("Below two", lambda state: state < 2)]).counterexample
     assert found is not None
     assert found.explanation is None
@@ -288,9 +291,9 @@ def test_a_scenario_that_is_not_symmetric_is_refused() -> None:
 
 def test_under_symmetry_a_predicate_may_still_tell_processes_apart() -> None:
     system = System([Named(1)] * 3, permute=rename)
-    claim = always("Process 2 rests", lambda states, _: states[2][1] == 0, over="cluster")
+    checked = always("Process 2 rests", lambda states, _: states[2][1] == 0, over="cluster")
     for symmetry in (True, False):
-        result = check(system, [claim], symmetry=symmetry)
+        result = check(system, [checked], symmetry=symmetry)
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 1

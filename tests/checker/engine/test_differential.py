@@ -78,13 +78,13 @@ def test_every_counterexample_can_be_executed(
     executed = execute(semantics, found.events)
     assert executed is not None
     assert tuple(s.state for s in executed) == found.states[1:]
-    claims = [checked for checked in properties if checked.name == found.violated]
-    assert first_violation(semantics, claims, executed) == (found.length, found.violated)
+    relevant = [checked for checked in properties if checked.name == found.violated]
+    assert first_violation(semantics, relevant, executed) == (found.length, found.violated)
     if mode == "covering":
         for position in range(found.length):
             shorter = execute(semantics, [*found.events[:position], *found.events[position + 1 :]])
-            assert shorter is None or first_violation(semantics, claims, shorter) is None
-        shortest = check(system, claims, mode="reference", max_states=LIMIT).counterexample
+            assert shorter is None or first_violation(semantics, relevant, shorter) is None
+        shortest = check(system, relevant, mode="reference", max_states=LIMIT).counterexample
         assert shortest is None or found.length >= shortest.length
 
 
@@ -95,7 +95,9 @@ def test_the_reference_explorer_is_a_breadth_first_search(system: System, proper
     limit = 300
     semantics = Semantics(system)
     seen = {semantics.initial()}
-    level, depth, transitions = list(seen), 0, 0
+    level = list(seen)
+    depth = 0
+    transitions = 0
     while level and len(seen) <= limit:
         reached = set()
         for state in level:

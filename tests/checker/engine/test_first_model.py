@@ -39,7 +39,9 @@ from tests.support.models import tables
 
 class Mine:
     def __init__(self, step: Any = lambda state, input: Step(1), initial: Any = 0, inputs: Any = ("go",)) -> None:
-        self.step, self.initial, self.inputs = step, lambda pid: initial, lambda state: inputs
+        self.step = step
+        self.initial = lambda pid: initial
+        self.inputs = lambda state: inputs
 
 
 def alone(process: Mine, **options: Any) -> System:
@@ -107,7 +109,8 @@ def test_a_counterexample_shows_messages_and_on_request_the_ghost() -> None:
 
 
 def test_only_the_changed_items_of_a_mapping_are_shown() -> None:
-    before, after = Send(0, {"a": 1, "b": 2}), Send(0, {"a": 1, "b": 3, "c": None})
+    before = Send(0, {"a": 1, "b": 2})
+    after = Send(0, {"a": 1, "b": 3, "c": None})
     assert PlainLabels().changes(before, after) == ["message['b']: 2 → 3", "message['c']: absent → None"]
 
 
@@ -132,7 +135,7 @@ def test_endless_resends_end_the_search(inputs: list[str], network: Network, mod
 @pytest.mark.parametrize("mode", ["exact", "reference"])
 def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> None:
     def split(state: int, input: Deliver) -> Step:
-        return Step(0, [Send(0, input.message - 1)] * 2 * (input.message > 0))
+        return Step(0, [Send(0, input.message - 1)] * 2 if input.message > 0 else [])
 
     system = alone(Mine(split, Step(0, [Send(0, 7)]), ()), network=Network.FIFO, lossy=False)
     assert check(system, [], mode=mode).verdict == "holds"
@@ -163,8 +166,9 @@ def test_a_property_may_name_some_of_many_symmetric_processes(bad: tuple[int, ..
 
 
 def test_messages_of_the_start_arrive_in_every_engine() -> None:
-    system, claims = alone(Mine(initial=Step(0, [Send(0, "hi")]), inputs=())), [always("Zero", (0).__eq__)]
-    results = [simulate(system, claims, seed=1), *(check(system, claims, mode=mode) for mode in MODES)]
+    system = alone(Mine(initial=Step(0, [Send(0, "hi")]), inputs=()))
+    properties = [always("Zero", (0).__eq__)]
+    results = [simulate(system, properties, seed=1), *(check(system, properties, mode=mode) for mode in MODES)]
     assert {result.counterexample.length for result in results} == {1}
 
 
@@ -176,7 +180,8 @@ def test_the_switch_to_machine_code_changes_no_result(system: System, properties
             result = check(system, properties, mode="exact" if exact else None, max_states=100)
         return replace(result, seconds=0, peak_memory=0)
 
-    compiled, left = run(), iter([True] * calls)
+    compiled = run()
+    left = iter([True] * calls)
     with patch.multiple(
         Compilation, running=lambda _: interpreting(), advance=lambda _: IS_INTERPRETED.set(next(left, False))
     ):

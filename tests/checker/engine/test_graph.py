@@ -81,7 +81,8 @@ def test_as_many_nodes_and_edges_as_the_explorer_counts(
 
 def obvious_edges(system: System) -> Counter[Any]:
     semantics = Semantics(system)
-    found, edges = [semantics.initial()], Counter[Any]()
+    found = [semantics.initial()]
+    edges = Counter[Any]()
     known = set(found)
     for state in found:
         for event, _, after, _ in semantics.successors(state):
@@ -125,7 +126,8 @@ def test_with_symmetry_it_is_the_quotient(system: System) -> None:
     graph = graph_within_limit(system, [], symmetry=True)
     if graph is None:
         return
-    semantics, states = Semantics(system), dict(graph.nodes(data="state"))
+    semantics = Semantics(system)
+    states = dict(graph.nodes(data="state"))
     orbits = {node: set(orbit_of(system, state)) for node, state in states.items()}
     assert len(set().union(*orbits.values())) == sum(map(len, orbits.values())) == graph.graph["all_states"]
     found = {0}
@@ -144,22 +146,22 @@ def test_violating_states_are_marked(system: System, properties: list[Property],
     graph = graph_within_limit(system, properties, symmetry)
     if graph is None:
         return
-    claims = [claim for claim in properties if claim.kind is Kind.ALWAYS and claim.over != "step"]
+    invariants = [checked for checked in properties if checked.kind is Kind.ALWAYS and checked.over != "step"]
     for _, known in graph.nodes(data=True):
         alike = list(orbit_of(system, known["state"])) if symmetry else [known["state"]]
         assert known["violates"] == tuple(
-            claim.name
-            for claim in claims
-            if not all(claim.predicate(*arguments) for state in alike for arguments in ARGUMENTS[claim.over](state))
+            checked.name
+            for checked in invariants
+            if not all(checked.predicate(*arguments) for state in alike for arguments in ARGUMENTS[checked.over](state))
         )
 
 
 @pytest.mark.parametrize(("symmetry", "violating"), [(True, [1, 2]), (False, [2, 3])])
 def test_a_state_is_marked_for_its_permutations_too(symmetry: bool, violating: list[int]) -> None:
-    """With symmetry only the first process is seen to move first, and the claim is about the last."""
+    """With symmetry only the first process is seen to move first, and the property is about the last."""
     process = tables.TableProcess({(0, "i0"): tables.Row(1, ())}, 2)
-    claim = always("the last never moves", lambda states, ghost: states[-1].at == 0, over="cluster")
-    graph = state_graph(System([process] * 2, permute=tables.permute), [claim], symmetry=symmetry)
+    checked = always("the last never moves", lambda states, ghost: states[-1].at == 0, over="cluster")
+    graph = state_graph(System([process] * 2, permute=tables.permute), [checked], symmetry=symmetry)
     assert [node for node, names in graph.nodes(data="violates") if names] == violating
 
 
@@ -187,9 +189,12 @@ class Counting:
 def test_a_step_that_raises_is_no_edge_and_marks_its_state() -> None:
     graph = state_graph(System([Counting()]))
     assert check(System([Counting()]), [], mode="exact").verdict == "violated"
-    texts = {state.processes[0]: violates for _, (state, violates) in zip(
-        graph, ((known["state"], known["violates"]) for _, known in graph.nodes(data=True)), strict=True
-    )}  # fmt: skip
+    texts = {
+        state.processes[0]: violates
+        for _, (state, violates) in zip(
+            graph, ((known["state"], known["violates"]) for _, known in graph.nodes(data=True)), strict=True
+        )
+    }
     assert len(texts) == 1 + 2 + 4 + 6
     assert {text: names for text, names in texts.items() if names} == {"ab": ("No Exception",)}
 
@@ -411,8 +416,8 @@ def test_attributes_in_words() -> None:
 
 def test_what_violates_and_the_ghost_are_attributes() -> None:
     bounds = Bounds(servers=2, terms=1)
-    claims = [always("a", lambda s: False), always("b", lambda states, ghost: False, over="cluster")]
-    first = labelled_graph(state_graph(raft_system(bounds), claims), RaftLabels()).nodes[0]
+    properties = [always("a", lambda s: False), always("b", lambda states, ghost: False, over="cluster")]
+    first = labelled_graph(state_graph(raft_system(bounds), properties), RaftLabels()).nodes[0]
     assert (first["violating"], first["violates"], first["ghost"]) == (True, "a; b", "History()")
 
 

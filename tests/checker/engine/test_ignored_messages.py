@@ -109,9 +109,9 @@ def test_random_walks_and_graphs_agree() -> None:
 
 @pytest.mark.parametrize("mode", ["reference", "exact", "covering"])
 def test_properties_see_the_delivery_of_an_ignored_message(mode: Mode) -> None:
-    claim = always_step("Never hello", lambda before, input, step: input != Deliver(0, "hello"))
-    assert check(system(ignore, Network.DUPLICATING), [claim], mode=mode).verdict == "violated"
-    assert check(system(defer, Network.DUPLICATING), [claim], mode=mode).verdict == "holds"
+    checked = always_step("Never hello", lambda before, input, step: input != Deliver(0, "hello"))
+    assert check(system(ignore, Network.DUPLICATING), [checked], mode=mode).verdict == "violated"
+    assert check(system(defer, Network.DUPLICATING), [checked], mode=mode).verdict == "holds"
 
 
 class Without:

@@ -129,17 +129,17 @@ def test_raft_may_raise_on_a_link_that_is_cut(mode: Any) -> None:
 @every_engine
 @pytest.mark.parametrize("answer", [[False], (False, "why"), "no", {False}, [], None, 2, np.array([False, False])])
 def test_a_predicate_must_return_a_truth_value(answer: Any, engine: str) -> None:
-    for claim in (
+    for checked in (
         always("p", lambda *_: answer, "cluster"),
         always_step("p", lambda *_: answer),
         sometimes("p", lambda _: answer),
     ):
         with pytest.raises(ModelError, match=r"the predicate of 'p' returned .*: expected True or False"):
-            run(engine, System([MOVER]), [claim])
+            run(engine, System([MOVER]), [checked])
 
 
 @pytest.mark.parametrize(
-    "claim",
+    "checked",
     [
         eventually("p", lambda _: [False]),
         eventually("p", lambda state: state == 1, unfair=lambda _: None),
@@ -148,9 +148,9 @@ def test_a_predicate_must_return_a_truth_value(answer: Any, engine: str) -> None
         no_deadlock("p", unless=lambda _: [False]),
     ],
 )
-def test_so_must_goals_triggers_and_unfair(claim: Any) -> None:
+def test_so_must_goals_triggers_and_unfair(checked: Any) -> None:
     with pytest.raises(ModelError, match="expected True or False"):
-        check(System([MOVER], Network.UNORDERED), [claim])
+        check(System([MOVER], Network.UNORDERED), [checked])
 
 
 @pytest.mark.parametrize("kind", [int, np.bool_])

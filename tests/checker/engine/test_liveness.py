@@ -35,9 +35,14 @@ from tests.conftest import cases
 from tests.support.models.small import Rules
 
 ACTIONS = {
-    Event(0, "a"): "process 0", Event(0, "b"): "process 0", Event(1, "a"): "process 1", Event(1, "crash"): None,
-    Event(0, Deliver(1, "m")): "m", Event(0, Deliver(1, "n")): "n", Event(0, Deliver(1, "m"), lost=True): None,
-}  # fmt: skip
+    Event(0, "a"): "process 0",
+    Event(0, "b"): "process 0",
+    Event(1, "a"): "process 1",
+    Event(1, "crash"): None,
+    Event(0, Deliver(1, "m")): "m",
+    Event(0, Deliver(1, "n")): "n",
+    Event(0, Deliver(1, "m"), lost=True): None,
+}
 SIZE = 5
 
 Graph = tuple[dict[Event, int], ...]
@@ -78,7 +83,8 @@ def test_a_lasso_is_found_if_and_only_if_some_states_can_repeat_fairly(
     lasso = search.lasso([n in triggers for n in range(SIZE)], [n in goals for n in range(SIZE)])
     assert (lasso is not None) == is_violated
     if lasso:
-        (stem, loop), path = lasso, [0]
+        (stem, loop) = lasso
+        path = [0]
         for event in (*stem, *loop):
             path.append(graph[path[-1]][event])
         assert path[len(stem)] == path[-1]
@@ -139,7 +145,7 @@ Eventually == <>(\E p \in P : at[p] = 2)
 LeadsTo == \A p \in P : (at[p] = 1) ~> (at[p] = 2)
 ====
 """
-CLAIMS = {
+RING_PROPERTIES = {
     "": no_deadlock(),
     "CHECK_DEADLOCK FALSE PROPERTY Eventually": eventually("Eventually", lambda state: state == 2),
     "CHECK_DEADLOCK FALSE PROPERTY LeadsTo": leads_to("LeadsTo", lambda state: state == 1, lambda state: state == 2),
@@ -160,13 +166,13 @@ def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
     has_duplicates = system.network is Network.DUPLICATING
     constants = (str(has_duplicates).upper(), *INBOXES[system.network], rules, str(system.lossy).upper())
     (tmp_path / "Model.tla").write_text(MODULE % constants)
-    for option, claim in CLAIMS.items():
+    for option, checked in RING_PROPERTIES.items():
         if has_duplicates and not option:
             continue  # for TLC, a state is not a deadlock if a duplicate can change it
         (tmp_path / "Model.cfg").write_text(f"SPECIFICATION Spec {option}")
         command = ["java", "-XX:TieredStopAtLevel=1", "-cp", os.environ["TLA2TOOLS"], "tlc2.TLC", "Model.tla"]
         output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
-        result = check(system, [claim])
+        result = check(system, [checked])
         states = r"\d+" if has_duplicates else result.states  # the result does not count pending messages
         holds = rf"No error has been found.* {states} distinct states found, 0 states left"
         expected = {"holds": holds, "violated": "Deadlock reached|Temporal propert.* violated"}[
@@ -193,7 +199,7 @@ class Moves:
 
 @pytest.mark.parametrize("mode", ["exact", "reference"])
 @pytest.mark.parametrize(
-    ("processes", "claim", "shown"),
+    ("processes", "checked", "shown"),
     [
         ([Moves("ab", "ba"), Moves("az")], eventually("p", "z".__eq__), "HOLDS"),
         ([Moves("ab", "ba", "az")], eventually("p", "z".__eq__), "Steps 1 to 2 repeat forever"),
@@ -209,34 +215,37 @@ class Moves:
         ([Moves("az"), Moves("ab")], no_deadlock(unless="z".__eq__), "Step 2: no process"),
     ],
 )
-def test_small_systems(processes: list[Moves], claim: Any, shown: str, mode: Any) -> None:
-    assert shown in describe(check(System(processes), [claim], mode=mode))
+def test_small_systems(processes: list[Moves], checked: Any, shown: str, mode: Any) -> None:
+    assert shown in describe(check(System(processes), [checked], mode=mode))
 
 
 def test_the_report_says_that_one_process_is_enough_for_a_goal() -> None:
-    claims = [
+    properties = [
         eventually("One", "z".__eq__),
         recoverable("Can", lambda a, b: a != b, "pair"),
         eventually("All", lambda states, _: set(states) == {"z"}, "cluster"),
     ]
     system = System([Moves("az"), Moves()])
-    text = describe(check(system, claims[:2]))
+    text = describe(check(system, properties[:2]))
     assert "✓ One (in some process)" in text
     assert "✓ Can (in some pair)" in text
-    assert "✗ All: violated" in describe(check(system, claims[2:]))
+    assert "✗ All: violated" in describe(check(system, properties[2:]))
 
 
 WAKE_UP = Step("boss", (Send(1, "wake up"),))
 SLEEPER = {"starting": {"falls asleep": Step("asleep")}, "asleep": {"!wake up": Step("awake")}}
-WAKES = [eventually("Wakes", "awake".__eq__), leads_to("Wakes", "asleep".__eq__, "awake".__eq__),
-         no_deadlock(unless=lambda state: state in ("boss", "awake"))]  # fmt: skip
+WAKES = [
+    eventually("Wakes", "awake".__eq__),
+    leads_to("Wakes", "asleep".__eq__, "awake".__eq__),
+    no_deadlock(unless=lambda state: state in ("boss", "awake")),
+]
 
 
 @pytest.mark.parametrize("mode", ["exact", "reference"])
-@pytest.mark.parametrize("claim", WAKES)
-def test_progress_does_not_rely_on_a_duplicate(claim: Any, mode: Any) -> None:
+@pytest.mark.parametrize("checked", WAKES)
+def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
     def result_of(boss: dict[str, Any], sleeper: dict[str, Any]) -> Any:
-        return check(System([Rules(WAKE_UP, {"boss": boss}), Rules("starting", sleeper)]), [claim], mode=mode)
+        return check(System([Rules(WAKE_UP, {"boss": boss}), Rules("starting", sleeper)]), [checked], mode=mode)
 
     early = result_of({}, SLEEPER).counterexample
     assert [event.input for event in early.events] == [Deliver(0, "wake up"), "falls asleep"]
@@ -252,8 +261,8 @@ def test_a_duplicate_may_still_prevent_progress() -> None:
     worker = Rules(
         "starting", {"starting": {"!wake up": Step("up")}, "up": {"!wake up": Step("x"), "go": Step("awake")}}
     )
-    for claim in (WAKES[0], WAKES[2]):
-        assert check(System([Rules(WAKE_UP, {}), worker]), [claim]).verdict == "violated"
+    for checked in (WAKES[0], WAKES[2]):
+        assert check(System([Rules(WAKE_UP, {}), worker]), [checked]).verdict == "violated"
 
 
 def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None:
@@ -269,9 +278,9 @@ def test_resending_forever_neither_avoids_an_input_nor_ends_a_deadlock() -> None
 def test_a_violation_on_a_perfect_network_is_one_on_the_default_network(seed: int) -> None:
     random = Random(seed)
     processes = [RandomProcess(random, pid) for pid in range(2)]
-    for claim in CLAIMS.values():
-        perfect = check(System(processes, Network.UNORDERED, lossy=False), [claim], mode="reference")
-        default = check(System(processes), [claim], mode="reference")
+    for checked in RING_PROPERTIES.values():
+        perfect = check(System(processes, Network.UNORDERED, lossy=False), [checked], mode="reference")
+        default = check(System(processes), [checked], mode="reference")
         assert default.verdict == "violated" or perfect.verdict != "violated"
         if (found := default.counterexample) and found.loop_start is not None:
             assert found.states[found.loop_start] == found.states[-1]
@@ -287,7 +296,7 @@ def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.Monk
     assert (result.verdict, result.properties[0].verdict) == ("inconclusive", "inconclusive")
 
 
-@pytest.mark.parametrize("claim", CLAIMS.values())
-def test_covering_mode_refuses(claim: Any) -> None:
+@pytest.mark.parametrize("checked", RING_PROPERTIES.values())
+def test_covering_mode_refuses(checked: Any) -> None:
     with pytest.raises(UsageError, match='use mode="exact"'):
-        check(System([Moves()]), [claim], mode="covering")
+        check(System([Moves()]), [checked], mode="covering")

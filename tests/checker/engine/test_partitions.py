@@ -71,7 +71,8 @@ class FaultyTasks(Tasks):
 
     def completed(self, function: Any, items: Any, width: int) -> Any:
         for task in items:
-            limit, result = self.fault(task), function(task)
+            limit = self.fault(task)
+            result = function(task)
             self.explored.append(task.partition)
             stopped = replace(
                 result, verdict="inconclusive", complete=False, limit=limit, counterexample=None, states=9
@@ -115,9 +116,11 @@ def test_the_partitions_of_raft_have_exactly_its_combinations(bounds: Bounds) ->
         search.run()
         return set(search.configurations())
 
-    problem, tasks = check_of(bounds), FaultyTasks()
+    problem = check_of(bounds)
+    tasks = FaultyTasks()
     assert summary(PartitionedCheck(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
-    whole, parts = combinations(()), list(map(combinations, tasks.explored))
+    whole = combinations(())
+    parts = list(map(combinations, tasks.explored))
     assert set().union(*parts) == whole
     assert max(map(len, parts)) < len(whole)
 

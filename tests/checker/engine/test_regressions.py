@@ -59,9 +59,12 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 def test_messages_of_a_renamed_network_are_delivered() -> None:
     """A stabiliser may rename a kept network to one whose messages were never looked at in that configuration."""
     system = System([Lamps()] * 3, scenario=Twice(), permute=rename)
-    claim = always("never all out", lambda s, g: any(x.on for x in s) or (g.ons, g.offs) != (2, 2), over="cluster")
-    results = [check(system, [claim], mode="reference"), check(system, [claim]),
-               check(system, [claim], symmetry=False)]  # fmt: skip
+    checked = always("never all out", lambda s, g: any(x.on for x in s) or (g.ons, g.offs) != (2, 2), over="cluster")
+    results = [
+        check(system, [checked], mode="reference"),
+        check(system, [checked]),
+        check(system, [checked], symmetry=False),
+    ]
     assert [result.verdict for result in results] == ["violated"] * 3
     tuples = [check(system, [], mode="reference"), check(system, []), check(system, [], symmetry=False)]
     assert len({result.local_tuples for result in tuples}) == 1
@@ -113,19 +116,19 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
     if pid >= processes:
         return
     system = System([Counter()] * processes, permute=rename_names)
-    for claim in (
+    for checked in (
         always("a state", lambda states, _: states[pid].at < 2, over="cluster"),
         always("a process", lambda state: (state.pid, state.at) != (pid, 2)),
         always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1)),
     ):
-        result = check(system, [claim])
+        result = check(system, [checked])
         assert result.verdict == "violated"
         assert result.counterexample is not None
         assert result.counterexample.length == 2
     # Only one process ever moves, so no permutation of its second step is ever executed itself.
     system = System([Counter()] * processes, scenario=OnlyOne(), permute=rename_names)
-    claim = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
-    assert check(system, [claim]).verdict == "violated"
+    checked = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
+    assert check(system, [checked]).verdict == "violated"
     seen = sometimes("a step", lambda before, input, step: (before.pid, before.at) == (pid, 1), over="step")
     assert check(system, [seen]).verdict == "holds"
 
@@ -139,8 +142,8 @@ def test_one_process_that_differs_is_no_symmetry(processes: int) -> None:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_properties_may_come_from_a_generator(mode: Any) -> None:
-    claims = (claim for claim in [always("small", lambda state: state.at < 2)])
-    assert check(System([Counter()]), claims, mode=mode).verdict == "violated"  # type: ignore[arg-type]
+    properties = (checked for checked in [always("small", lambda state: state.at < 2)])
+    assert check(System([Counter()]), properties, mode=mode).verdict == "violated"  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("name", ["", "  ", "No Exception"])
@@ -223,7 +226,8 @@ class Limited:
     """Allows `sends` inputs in all."""
 
     def __init__(self, sends: int) -> None:
-        self.initial, self.sends = 0, sends
+        self.initial = 0
+        self.sends = sends
 
     def observe(self, ghost: int, pid: int, before: Any, input: Any, step: Step) -> Any:
         if isinstance(input, Deliver):
@@ -234,7 +238,8 @@ class Limited:
 def test_wide_antichains_are_kept_whole() -> None:
     """After 3 of 6 messages there are 20 maximal networks for one configuration; each leads somewhere else."""
     system = System([Sender()] * 2, scenario=Limited(3))
-    reference, covering = check(system, [], mode="reference"), check(system, [])
+    reference = check(system, [], mode="reference")
+    covering = check(system, [])
     assert covering.local_tuples == reference.local_tuples
     assert covering.states >= 20
     for wanted in (frozenset({0, 1, 2}), frozenset({3, 4, 5}), frozenset({0, 2, 4})):
@@ -251,9 +256,12 @@ def test_wide_antichains_are_kept_whole() -> None:
     ],
 )
 def test_a_predicate_that_answers_something_always_true_is_refused(predicate: Any, mode: Any) -> None:
-    for claim in (always("small", predicate), always_step("small", lambda before, input, step: predicate(step.state))):
+    for checked in (
+        always("small", predicate),
+        always_step("small", lambda before, input, step: predicate(step.state)),
+    ):
         with pytest.raises(ModelError, match=r"the predicate of 'small' returned .*expected True or False"):
-            check(System([Counter()]), [claim], mode=mode)
+            check(System([Counter()]), [checked], mode=mode)
 
 
 class Mover:
@@ -278,5 +286,5 @@ def test_a_property_that_is_wrongly_declared_symmetric_is_still_judged(pid: int,
         return (permutation[value[0]], value[1]) if isinstance(value, tuple) else value
 
     system = System([Mover()] * 3, scenario=Limited(2), permute=permute)
-    claim = always_step("never leaves b", lambda before, input, step: before != (pid, "b"), symmetric=True)
-    assert check(system, [claim], mode=mode).verdict == "violated"
+    checked = always_step("never leaves b", lambda before, input, step: before != (pid, "b"), symmetric=True)
+    assert check(system, [checked], mode=mode).verdict == "violated"

@@ -44,7 +44,9 @@ def is_legal(order: tuple[dict[str, Any], ...]) -> bool:
 @settings(max_examples=cases(2_000))
 @given(st.lists(events, min_size=4, max_size=9))
 def test_the_verdict_is_that_of_trying_every_order(history: list[tuple[int, str, Any, str]]) -> None:
-    recorded, calls, open_calls = (), [], {}
+    recorded = ()
+    calls = []
+    open_calls = {}
     for time, (pid, function, value, key) in enumerate(history):
         if pid in open_calls:
             open_calls.pop(pid).update(end=time, result=value)
@@ -113,8 +115,10 @@ SESSIONS: dict[str, tuple[list[tuple[Any, Any]], Any]] = {
     "multi-register": (REGISTERS, (("r", "x", None),)),
     "rw-register": (REGISTERS, (("r", "x", 2),)),
     "list-append": (
-        [*[(txn(("append", "x", n)), (("append", "x", n),)) for n in (1, 2)],
-         (txn(("r", "x", None)), (("r", "x", (1, 2)),))],
+        [
+            *[(txn(("append", "x", n)), (("append", "x", n),)) for n in (1, 2)],
+            (txn(("r", "x", None)), (("r", "x", (1, 2)),)),
+        ],
         (("r", "x", (2,)),),
     ),
     "mutex": ([(("acquire",), None), (("release",), None), (("acquire",), None)], "leaves out the release"),
@@ -123,7 +127,7 @@ SESSIONS: dict[str, tuple[list[tuple[Any, Any]], Any]] = {
     "set": ([(("add", 1), None), (("add", 2), None), (("add", 1), None), (("read",), frozenset({1, 2}))], (1, 2, 2)),
     "bank": ([(TRANSFER, None), (("read",), (0, 5))], (-5, 10)),
     "overdraft-bank": ([(("read",), (0, 0)), (TRANSFER, None), (("read",), (-5, 5))], (0, 0)),
-}  # fmt: skip
+}
 """For each model: operations with their right results, and a wrong result of the last one."""
 
 
@@ -153,7 +157,9 @@ def test_every_model_of_histories_accepts_a_right_store_and_rejects_a_wrong_one(
 @given(st.sampled_from(list(MODELS)), st.data())
 def test_the_verdict_is_that_of_the_oracle(name: str, data: st.DataObject) -> None:
     """The operations of a session are made in any order, and overlap."""
-    recorded, history, running = (), [], {}
+    recorded = ()
+    history = []
+    running = {}
     waiting = list(enumerate(data.draw(st.permutations(SESSIONS[name][0]))))
     for _ in range(data.draw(st.integers(1, 2 * len(waiting)))):
         if waiting and (not running or data.draw(st.booleans())):

@@ -173,11 +173,11 @@ def test_equal_messages_inputs_and_ghosts_are_refused(pair: tuple[Any, Any], eng
 def test_equal_views_are_told_apart(pair: tuple[Any, Any], engine: str) -> None:
     system = System([Rules(0, {0: {"go": Step(1)}})] * 2, scenario=Observer(lambda *_: 1))
     second = pair[1]
-    for claim in (
+    for checked in (
         always("one at most", lambda a, b: not (a is second and b is second), "pair", view=pair.__getitem__),
         always("ghost", lambda _, ghost: ghost is not second, "cluster", view=bool, ghost_view=pair.__getitem__),
     ):
-        assert is_violated(engine, system, [claim])
+        assert is_violated(engine, system, [checked])
 
 
 @every_engine
@@ -202,9 +202,12 @@ def test_equal_notices_outputs_and_summaries_hide_no_violation(pair: tuple[Any, 
 def test_covering_mode_does_not_take_one_message_for_another(results: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
     sender = Rules(
-        "new", {"new": {"a": Step("done", (Send(1, "a"),)), "waits": Step("late")},
-                "late": {"b": Step("done", (Send(1, "b"),))}},
-    )  # fmt: skip
+        "new",
+        {
+            "new": {"a": Step("done", (Send(1, "a"),)), "waits": Step("late")},
+            "late": {"b": Step("done", (Send(1, "b"),))},
+        },
+    )
     assert_refused("states", "covering", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
 
 

@@ -22,7 +22,9 @@ ACTIONS = st.lists(st.lists(ENVELOPES, max_size=3) | st.integers(0, 99), max_siz
 
 @given(ACTIONS)
 def test_lossy_duplicating_is_a_set_that_grows(actions: list[Any]) -> None:
-    network, contents, model = SetNetwork, frozenset[Any](), set[Envelope]()
+    network = SetNetwork
+    contents = frozenset[Any]()
+    model = set[Envelope]()
     for action in actions:
         if isinstance(action, list):
             contents = after_send(network, contents, action)
@@ -34,7 +36,9 @@ def test_lossy_duplicating_is_a_set_that_grows(actions: list[Any]) -> None:
 
 @given(ACTIONS)
 def test_unordered_is_a_bag(actions: list[Any]) -> None:
-    network, contents, model = MultisetNetwork, frozenset[Any](), Counter[Envelope]()
+    network = MultisetNetwork
+    contents = frozenset[Any]()
+    model = Counter[Envelope]()
     for action in actions:
         if isinstance(action, list):
             contents = after_send(network, contents, action)
@@ -49,7 +53,8 @@ def test_unordered_is_a_bag(actions: list[Any]) -> None:
 
 @given(ACTIONS)
 def test_ordered_is_a_queue_for_each_link(actions: list[Any]) -> None:
-    network, contents = QueuesNetwork, frozenset[Any]()
+    network = QueuesNetwork
+    contents = frozenset[Any]()
     model: dict[tuple[int, int], list[Any]] = {(to, sender): [] for to in (0, 1) for sender in (0, 1)}
     for action in actions:
         heads = [Envelope(*link, queue[0]) for link, queue in model.items() if queue]

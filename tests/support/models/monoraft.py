@@ -53,7 +53,10 @@ def last_term(log: tuple[int, ...]) -> int:
 
 class MonoRaft:
     def __init__(self, servers: int, max_term: int, max_log: int, restarts: bool) -> None:
-        self.servers, self.max_term, self.max_log, self.restarts = servers, max_term, max_log, restarts
+        self.servers = servers
+        self.max_term = max_term
+        self.max_log = max_log
+        self.restarts = restarts
         self.none = (1,) * servers, (0,) * servers
 
     def initial(self, pid: int) -> Server:

@@ -20,7 +20,9 @@ from raftproof import (
 )
 from raftproof.model import Deferral
 
-STATES, MESSAGES, INPUTS = range(4), ("m0", "m1"), ("i0", "i1")
+STATES = range(4)
+MESSAGES = ("m0", "m1")
+INPUTS = ("i0", "i1")
 
 
 class Local(NamedTuple):
@@ -40,7 +42,9 @@ Table = dict[tuple[int, str], Row | Deferral]
 
 class TableProcess:
     def __init__(self, table: Table, processes: int, first: tuple[tuple[str, str], ...] = ()) -> None:
-        self.table, self.processes, self.first = table, processes, first
+        self.table = table
+        self.processes = processes
+        self.first = first
 
     def __repr__(self) -> str:
         return f"TableProcess({self.table}, {self.processes}, {self.first})"
@@ -71,7 +75,8 @@ class Budget:
     initial = (0, 0, None)
 
     def __init__(self, uses: int, deliveries: int) -> None:
-        self.uses, self.deliveries = uses, deliveries
+        self.uses = uses
+        self.deliveries = deliveries
 
     def observe(self, ghost: Any, pid: int, before: Local, input: Any, step: Step) -> Any:
         uses, deliveries, _ = ghost
@@ -143,8 +148,10 @@ def systems(draw: st.DrawFn, network: Network = Network.DUPLICATING) -> System:
 
 @st.composite
 def properties(draw: st.DrawFn) -> list[Property]:
-    """A few claims that may or may not be true; some tell the processes apart."""
-    at, other, input = draw(st.sampled_from(STATES)), draw(st.sampled_from(STATES)), draw(st.sampled_from(INPUTS))
+    """A few properties that may or may not be true; some tell the processes apart."""
+    at = draw(st.sampled_from(STATES))
+    other = draw(st.sampled_from(STATES))
+    input = draw(st.sampled_from(INPUTS))
     candidates = [
         always("never there", lambda s: s.at != at),
         always("never both", lambda a, b: (a.at, b.at) != (at, other), over="pair"),

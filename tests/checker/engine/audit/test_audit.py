@@ -223,9 +223,13 @@ def test_a_message_is_unused_if_it_always_comes_too_late(mode: str, monkeypatch:
     """Both "a" and "b" are used, although covering mode need not deliver both."""
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
     sender = Rules(
-        0, {0: {"a": Step(2, (Send(1, "a"),)), "waits": Step(1)}, 1: {"b": Step(2, (Send(1, "b"),))},
-            2: {"!done": Step(3, (Send(1, "cancel"),))}},
-    )  # fmt: skip
+        0,
+        {
+            0: {"a": Step(2, (Send(1, "a"),)), "waits": Step(1)},
+            1: {"b": Step(2, (Send(1, "b"),))},
+            2: {"!done": Step(3, (Send(1, "cancel"),))},
+        },
+    )
     done = Step("done", (Send(0, "done"),))
     receiver = Rules("new", {"new": {"!a": done, "!b": done, "!cancel": Step("cancelled")}})
     assert run(mode, System([sender, receiver])).unused == (Unused("Rules", "message", "'cancel'"),)

@@ -25,7 +25,8 @@ class Model:
     """One input, whose step is as given."""
 
     def __init__(self, step: Callable[[Any], Any], start: Callable[[], Any] = lambda: 0) -> None:
-        self.start, self.answer = start, step
+        self.start = start
+        self.answer = step
 
     def initial(self, pid: int) -> Any:
         return self.start()

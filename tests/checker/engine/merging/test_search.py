@@ -78,8 +78,8 @@ def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bound
 )
 def test_no_harmful_mutant_holds(name: str) -> None:
     mutant = MUTANTS[name]
-    claims = [claim for claim in safety(mutant.bounds) if claim.name == mutant.violates]
-    search = MergingSearch(raft_system(mutant.bounds, mutant.variant), claims, SearchOptions())
+    properties = [checked for checked in safety(mutant.bounds) if checked.name == mutant.violates]
+    search = MergingSearch(raft_system(mutant.bounds, mutant.variant), properties, SearchOptions())
     search.run()
     assert not search.visited_all
     assert str(search.inconclusive_reason).endswith("may be violated")

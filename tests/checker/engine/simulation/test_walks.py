@@ -84,12 +84,12 @@ def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
     executed = execute(Semantics(system), example.events)
     assert executed is not None
     assert tuple(s.state for s in executed) == example.states[1:]
-    claims = [checked for checked in properties if checked.name == example.violated]
-    assert first_violation(Semantics(system), claims, executed) == (example.length, example.violated)
+    relevant = [checked for checked in properties if checked.name == example.violated]
+    assert first_violation(Semantics(system), relevant, executed) == (example.length, example.violated)
     for position in range(example.length):
         shorter = execute(Semantics(system), [*example.events[:position], *example.events[position + 1 :]])
-        assert shorter is None or first_violation(Semantics(system), claims, shorter) is None
-    reference = ReferenceSearch(system, claims, SearchOptions(Limits(max_states=4_000)))
+        assert shorter is None or first_violation(Semantics(system), relevant, shorter) is None
+    reference = ReferenceSearch(system, relevant, SearchOptions(Limits(max_states=4_000)))
     reference.run()
     assert reference.limit is not None or reference.counterexample is not None
 
@@ -98,7 +98,8 @@ def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
 @given(NETWORKS, st.lists(st.tuples(st.integers(0, 99), st.booleans()), max_size=25))
 def test_a_run_takes_what_the_semantics_take(system: System, choices: list[tuple[int, bool]]) -> None:
     """In place or as plain values: the same events are possible and lead to the same states."""
-    semantics, run = Semantics(system), Execution(Semantics(system))
+    semantics = Semantics(system)
+    run = Execution(Semantics(system))
     state = semantics.initial()
     for choice, is_lost in choices:
         possible = [successor.event for successor in semantics.successors(state)]
@@ -124,7 +125,8 @@ def test_the_same_seed_gives_the_same_walk() -> None:
 
 
 def test_each_walk_can_be_repeated_alone() -> None:
-    system, properties = two_phase_commit(2, needed=1), COMMIT_PROPERTIES
+    system = two_phase_commit(2, needed=1)
+    properties = COMMIT_PROPERTIES
     for seed in range(20):
         found = simulate(system, properties, seed=seed, steps=12, walks=30)
         if found.walk is not None and found.walk > 1:
@@ -366,13 +368,13 @@ def test_ctrl_c_ends_the_walks_with_the_figures_so_far(monkeypatch: pytest.Monke
 
 def test_ctrl_c_while_a_violation_is_shrunk_keeps_the_shortest_so_far(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(shrinking, "shrink", interrupt)
-    claims = [always("few", lambda state: state[1] < 5)]
-    found = simulate(chat(3), claims, seed=1, steps=1_000)
+    properties = [always("few", lambda state: state[1] < 5)]
+    found = simulate(chat(3), properties, seed=1, steps=1_000)
     assert found.verdict == "violated"
     assert found.counterexample is not None
     assert found.counterexample.length > 5
     monkeypatch.setattr(shrinking.Shrinker, "violating", interrupt)
-    found = simulate(chat(3), claims, seed=1, steps=1_000)
+    found = simulate(chat(3), properties, seed=1, steps=1_000)
     assert (found.verdict, found.limit, found.counterexample) == ("violated", "interrupted", None)
 
 
@@ -426,12 +428,12 @@ def test_what_no_simulation_can_answer_is_refused(request_: Callable[[], Any], t
 
 def test_a_long_walk_is_shrunk_quickly() -> None:
     """Thousands of events, of which twenty matter."""
-    claims = [always("few", lambda states, ghost: states[0][1] + states[3][1] < 20, over="cluster")]
+    properties = [always("few", lambda states, ghost: states[0][1] + states[3][1] < 20, over="cluster")]
     system = chat(4)
     events = [event for event in walk_of(system, 3, 6_000).events if event.pid != 0 or event.envelope is not None]
     events += [Event(0, "say")] * 20
     start = time.monotonic()
-    short = shrink_behaviour(Semantics(system), claims, "few", events)
+    short = shrink_behaviour(Semantics(system), properties, "few", events)
     assert len(short) == 20
     assert counterexample(Semantics(system), "few", short).length == 20
     assert time.monotonic() - start < 10
@@ -454,8 +456,8 @@ def test_an_event_that_is_no_longer_possible_is_replaced_by_its_like() -> None:
 
     system = System([Clock(), Clock()])
     events = [Event(0, ("tick", number)) for number in range(40)] + [Event(1, Deliver(0, 40))]
-    claims = [always("unheard", lambda state: state < 100)]
-    assert shrink_behaviour(Semantics(system), claims, "unheard", events) == [
+    properties = [always("unheard", lambda state: state < 100)]
+    assert shrink_behaviour(Semantics(system), properties, "unheard", events) == [
         Event(0, ("tick", 0)),
         Event(1, Deliver(0, 1)),
     ]
