@@ -1,6 +1,5 @@
 """Merged states contain all reachable states, and unreachable ones never decide a verdict."""
 
-import sys
 from dataclasses import replace
 from typing import Any
 
@@ -11,6 +10,7 @@ from hypothesis import strategies as st
 from raftproof import Deliver, Network, Progress, Property, Send, Step, System, always, check, sometimes
 from raftproof.engine import GlobalState
 from raftproof.engine.covering.search import CoveringSearch
+from raftproof.engine.merging import local_search
 from raftproof.engine.merging.search import MergingSearch
 from raftproof.engine.protocol import SearchOptions
 from raftproof.errors import UsageError
@@ -128,7 +128,7 @@ class EndlessCoin(Coin):
 
 
 def test_endless_unreachable_states_are_left_to_covering_mode(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sys.modules[MergingSearch.__module__], "MAX_SET_SIZE", 100)
+    monkeypatch.setattr(local_search, "MAX_SET_SIZE", 100)
     result = check(replace(COIN, processes=[EndlessCoin()]), [], mode="merging")
     assert (result.verdict, result.mode) == ("holds", "covering")
 

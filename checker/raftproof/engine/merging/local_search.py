@@ -1,0 +1,202 @@
+"""The steps of one process within one merged state.
+
+A process sees only its own nodes, its inbox and the ghost. So `LocalSearch.exits` does not depend on the other
+processes, and its result serves all merged states that agree on these. Every `int` here is the number of a value; see
+the docstring of this package.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable, Collection
+from functools import cache, partial
+from typing import Any, NamedTuple
+
+from raftproof.engine.symmetry import inverse
+from raftproof.engine.tables.columns import Column, Interner
+from raftproof.engine.tables.kernels import DISABLED, FORBIDDEN_GHOST, NO_NOTICE, NOTICE
+from raftproof.engine.tables.transitions import Tables
+from raftproof.model import Deliver, Value
+from raftproof.model.system import require_hashable
+
+Numbers = tuple[int, ...]
+
+MAX_SET_SIZE = 10_000
+"""The search gives up at a larger set: a model with finitely many reachable states may have endless others."""
+
+
+class Exit(NamedTuple):
+    """All steps of a process that lead to one summary and ghost."""
+
+    summary: int
+    ghost: int
+    nodes: int
+    """The set of nodes after these steps."""
+
+    sent: Numbers
+    """For each receiver, the set of messages that these steps send to it."""
+
+
+class Effect(NamedTuple):
+    """A step of the tables under a permutation."""
+
+    step: int
+    permutation: int
+    notice: int
+    """The scenario's notice of the step before the permutation, or NO_NOTICE."""
+
+
+class Outcome(NamedTuple):
+    """The result of an effect that the scenario allows."""
+
+    node: int | None
+    """The node after it; None if the node does not change, so that such steps of different nodes are equal."""
+
+    messages: Numbers
+
+
+class NodeEffects(NamedTuple):
+    """Everything that one node can do."""
+
+    of_inputs: list[Effect]
+    of_message: Callable[[int], Effect | None]
+    """Returns None for a message that the node defers."""
+
+
+def require_small(items: Collection[int]) -> None:
+    if len(items) > MAX_SET_SIZE:
+        raise OverflowError(f"a process has more than {MAX_SET_SIZE:,} states or messages")
+
+
+class Sets(Interner[Numbers]):
+    """Numbered sets of nodes, or of messages. `permuted_items` has the permutations of their items."""
+
+    def __init__(self, permuted_items: Column) -> None:
+        super().__init__()
+        self._permuted_items = permuted_items
+        self.union = cache(self._union)
+        self.permuted = cache(self._permuted)
+
+    def of(self, items: Collection[int]) -> int:
+        """Return the number of the set of these items. Raises OverflowError if it is too large."""
+        require_small(items)
+        return self.number(tuple(sorted(items)))
+
+    def _union(self, one: int, other: int) -> int:
+        return self.of({*self.values[one], *self.values[other]})
+
+    def _permuted(self, one: int, permutation: int) -> int:
+        return self.of(self._permuted_items.array[self.values[one], permutation].tolist())
+
+
+class LocalSearch:
+    """Explores one process with a fixed inbox. `tick` is called regularly; it may raise LimitError."""
+
+    def __init__(self, tables: Tables, summarize: Callable[[Any, Any], Value], tick: Callable[[], None]) -> None:
+        self._tables = tables
+        self._summarize = summarize
+        self._tick = tick
+        symmetry = tables.symmetry
+        self._inverses = [symmetry.number_of[inverse(permutation)] for permutation in symmetry.permutations]
+        self.node_sets = Sets(tables.permuted_nodes)
+        self.inboxes = Sets(tables.permuted_messages)
+        self._summaries: Interner[Value] = Interner()
+        self.permuted_summaries = Column(len(symmetry.permutations))
+        self._effect_with_outcome: dict[Outcome, Effect] = {}
+
+        # Each of these is a cached form of the method `_compute_...` of the same name.
+        self.exits = cache(self._compute_exits)
+        self.summary_after = cache(self._compute_summary_after)
+        self.by_receiver = cache(self._compute_by_receiver)
+        self._effects = cache(self._compute_effects)
+        self._outcome = cache(self._compute_outcome)
+        self._ghost_after = cache(self._compute_ghost_after)
+
+    def _compute_exits(self, summary: int, ghost: int, nodes: int, inbox: int) -> list[Exit]:
+        """Take every input and every message of the inbox in each node; return the results by summary and ghost.
+
+        The first exit does not leave: it has the steps that change neither summary nor ghost. The nodes that they reach
+        belong to the same merged state, so their steps are taken too.
+        """
+        messages = self.inboxes.values[inbox]
+        queue = list(self.node_sets.values[nodes])
+        here = (summary, ghost)
+        targets: dict[tuple[int, int], set[int]] = defaultdict(set, {here: set(queue)})
+        sent: dict[tuple[int, int], set[int]] = defaultdict(set)
+        taken: set[Effect] = set()
+        for node in queue:  # it grows during the loop
+            require_small(queue)
+            of_inputs, of_message = self._effects(node)
+            possible = set(filter(None, (*of_inputs, *map(of_message, messages))))
+            for effect in possible - taken:
+                taken.add(effect)
+                next_ghost = ghost
+                if effect.notice != NO_NOTICE:
+                    next_ghost = self._ghost_after(ghost, effect.notice, effect.permutation)
+                    if next_ghost == FORBIDDEN_GHOST:
+                        continue
+                target, sends = self._outcome(effect)
+                if target is None:
+                    target = node
+                    there = (summary, next_ghost)
+                else:
+                    there = (self.summary_after(summary, target), next_ghost)
+                if there == here and target not in targets[here]:
+                    queue.append(target)
+                targets[there].add(target)
+                sent[there].update(sends)
+        return [
+            Exit(*there, nodes=self.node_sets.of(targets[there]), sent=self.by_receiver(self.inboxes.of(sent[there])))
+            for there in targets
+        ]
+
+    def _compute_by_receiver(self, sent: int) -> Numbers:
+        """Split a set of messages into one set for each process."""
+        by_pid: list[list[int]] = [[] for _ in self._tables.semantics.system.processes]
+        for message in self.inboxes.values[sent]:
+            by_pid[self._tables.messages.values[message].to].append(message)
+        return tuple(map(self.inboxes.of, by_pid))
+
+    def _compute_effects(self, node: int) -> NodeEffects:
+        # The tables verify each step under its permutations, so only the least permutation of a node is executed here.
+        # Its effects then get the inverse permutation, which leads back to this node.
+        permuted = self._tables.permuted_nodes.array[node]
+        to_least = int(permuted.argmin())
+        least = int(permuted[to_least])
+        of_inputs = [self._effect(step, self._inverses[to_least]) for step in self._tables.input_steps(least)]
+        return NodeEffects(of_inputs, of_message=cache(partial(self._deliver, least, to_least)))
+
+    def _deliver(self, least: int, to_least: int, message: int) -> Effect | None:
+        envelope = self._tables.messages.values[self._tables.permuted_messages.array[message, to_least]]
+        step = self._tables.step(least, Deliver(envelope.sender, envelope.message))
+        return None if step == DISABLED else self._effect(step, self._inverses[to_least])
+
+    def _effect(self, step: int, permutation: int) -> Effect:
+        """Return the effect of a step. Steps without a notice share one if their outcome is the same."""
+        self._tick()
+        effect = Effect(step, permutation, int(self._tables.step_rows.array[step, NOTICE]))
+        if effect.notice != NO_NOTICE:
+            return effect  # the scenario may forbid it, so it must not be judged yet
+        return self._effect_with_outcome.setdefault(self._compute_outcome(effect), effect)
+
+    def _compute_outcome(self, effect: Effect) -> Outcome:
+        """Judge an allowed step. Raises BrokenStepError."""
+        tables = self._tables
+        after, sends = tables.outcome(effect.step)
+        stays = after == tables.befores.array[effect.step]
+        node = None if stays else int(tables.permuted_nodes.array[after, effect.permutation])
+        return Outcome(node, tuple(tables.permuted_messages.array[sends, effect.permutation].tolist()))
+
+    def _compute_ghost_after(self, ghost: int, notice: int, permutation: int) -> int:
+        """Return the ghost after a permuted step. The notice is not permuted, so the ghost goes there and back."""
+        permuted = self._tables.permuted_ghosts
+        after = self._tables.next_ghost(int(permuted.array[ghost, self._inverses[permutation]]), notice)
+        return after if after == FORBIDDEN_GHOST else int(permuted.array[after, permutation])
+
+    def _compute_summary_after(self, before: int | None, node: int) -> int:
+        """Return the summary of a process that enters a node. At the start, there is no summary `before`."""
+        tables = self._tables
+        _, state = tables.nodes.values[node]
+        summary = self._summarize(None if before is None else self._summaries.values[before], state)
+        require_hashable(summary, "summarize")
+        if summary not in self._summaries:
+            tables.number_orbit(self._summaries, self.permuted_summaries, summary, tables.symmetry.value)
+        return self._summaries.number(summary)
