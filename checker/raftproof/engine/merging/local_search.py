@@ -35,6 +35,16 @@ class Exit(NamedTuple):
     """For each receiver, the set of messages that these steps send to it."""
 
 
+class Arrivals:
+    """An `Exit` while it is being collected."""
+
+    __slots__ = ("messages", "nodes")
+
+    def __init__(self) -> None:
+        self.nodes: set[int] = set()
+        self.messages: set[int] = set()
+
+
 class Effect(NamedTuple):
     """A step of the tables under a permutation."""
 
@@ -118,9 +128,9 @@ class LocalSearch:
         """
         messages = self.inboxes.values[inbox]
         queue = list(self.node_sets.values[nodes])
-        here = (summary, ghost)
-        targets: dict[tuple[int, int], set[int]] = defaultdict(set, {here: set(queue)})
-        sent: dict[tuple[int, int], set[int]] = defaultdict(set)
+        arrivals: dict[tuple[int, int], Arrivals] = defaultdict(Arrivals)
+        staying = arrivals[summary, ghost]
+        staying.nodes.update(queue)
         taken: set[Effect] = set()
         for node in queue:  # it grows during the loop
             require_small(queue)
@@ -136,16 +146,16 @@ class LocalSearch:
                 target, sends = self._outcome(effect)
                 if target is None:
                     target = node
-                    there = (summary, next_ghost)
+                    there = arrivals[summary, next_ghost]
                 else:
-                    there = (self.summary_after(summary, target), next_ghost)
-                if there == here and target not in targets[here]:
+                    there = arrivals[self.summary_after(summary, target), next_ghost]
+                if there is staying and target not in staying.nodes:
                     queue.append(target)
-                targets[there].add(target)
-                sent[there].update(sends)
+                there.nodes.add(target)
+                there.messages.update(sends)
         return [
-            Exit(*there, nodes=self.node_sets.of(targets[there]), sent=self.by_receiver(self.inboxes.of(sent[there])))
-            for there in targets
+            Exit(*key, self.node_sets.of(there.nodes), self.by_receiver(self.inboxes.of(there.messages)))
+            for key, there in arrivals.items()
         ]
 
     def _compute_by_receiver(self, sent: int) -> Numbers:
