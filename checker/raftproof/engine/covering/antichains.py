@@ -28,7 +28,7 @@ INITIAL_ROOM = 64
 GROWTH = 1.5
 
 
-class Origin(NamedTuple):
+class Arrival(NamedTuple):
     """How the search arrived at a state. Following the parents gives a path from the initial state."""
 
     combination: int
@@ -96,8 +96,8 @@ class Antichains:
     def first_state_of(self, combination: int) -> int:
         return int(np.flatnonzero(self.arrays.combinations[: len(self)] == combination)[0])
 
-    def origin(self, state: int) -> Origin:
-        return Origin(
+    def arrival(self, state: int) -> Arrival:
+        return Arrival(
             combination=int(self.arrays.combinations[state]),
             parent=int(self.arrays.parents[state]),
             step=int(self.arrays.steps[state]),

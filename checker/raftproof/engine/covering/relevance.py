@@ -64,7 +64,7 @@ class EntryTask(NamedTuple):
     """The nodes that are reachable from `node`, starting with itself."""
 
 
-class Entry(NamedTuple):
+class RelevanceEntry(NamedTuple):
     """The results for one node and class of ghosts, as in `RelevanceArrays`."""
 
     groups: Array
@@ -207,7 +207,7 @@ class Relevance:
                 self._effects.compute(keys)
             misses.counts[:] = 0
 
-    def _new_entry(self, effects: EffectArrays, task: EntryTask) -> Entry:
+    def _new_entry(self, effects: EffectArrays, task: EntryTask) -> RelevanceEntry:
         messages = self._messages_to(task.node)
         max_groups = len(messages) + 1
         columns = len(task.reached) + 1
@@ -220,9 +220,9 @@ class Relevance:
         )
         group_count = kernels.group_messages(task.reached, messages, task.ghost_class, effects, self._graph, scratch)
         kernels.compare_groups(task.reached, group_count, messages, effects, scratch)
-        return Entry(scratch.groups, scratch.irrelevant[: FIRST_GROUP_ROW + group_count])
+        return RelevanceEntry(scratch.groups, scratch.irrelevant[: FIRST_GROUP_ROW + group_count])
 
-    def _permuted_entry(self, least: int, node: int, ghost_class: int) -> Entry:
+    def _permuted_entry(self, least: int, node: int, ghost_class: int) -> RelevanceEntry:
         """Return the entry of a node: that of its least permutation, with each message moved to its new place."""
         effects = self._effects.arrays()
         entry = self._entries[least, ghost_class]
@@ -239,9 +239,9 @@ class Relevance:
         old_bits = np.unpackbits(rows.view(np.uint8), axis=1, bitorder="little")
         new_bits = np.zeros_like(old_bits)
         new_bits[:, new_places] = old_bits[:, old_places]
-        return Entry(groups, np.packbits(new_bits, axis=1, bitorder="little").view(np.uint64))
+        return RelevanceEntry(groups, np.packbits(new_bits, axis=1, bitorder="little").view(np.uint64))
 
-    def _store(self, node: int, ghost_class: int, entry: Entry) -> None:
+    def _store(self, node: int, ghost_class: int, entry: RelevanceEntry) -> None:
         self._entries[node, ghost_class] = self._groups.append(entry.groups)
         self._starts.append(self._irrelevant.count)
         self._irrelevant.extend(entry.irrelevant)

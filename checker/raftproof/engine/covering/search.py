@@ -27,7 +27,7 @@ import numpy as np
 from raftproof.budget import LimitError
 from raftproof.engine.counterexamples import saturate
 from raftproof.engine.covering import kernels
-from raftproof.engine.covering.antichains import Antichains, Origin
+from raftproof.engine.covering.antichains import Antichains, Arrival
 from raftproof.engine.covering.bit_kernels import WORD_BITS
 from raftproof.engine.covering.effects import Effects
 from raftproof.engine.covering.kernels import (
@@ -286,7 +286,7 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
         try:
             self.tables.resolve(misses for _, misses in attempts)
         except BrokenStepError as error:
-            self._report_step_after(error, list(self._origins_of(deferred)))
+            self._report_step_after(error, list(self._arrivals_of(deferred)))
         return deferred
 
     def _limit_replies(self, attempt: int) -> None:
@@ -306,62 +306,62 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
         if broken is not None:
             combination = int(combinations[broken.row])
             shard = self._shards[combination % SHARDS]
-            events, _ = self._path_to(shard.origin(shard.first_state_of(combination)))
+            events, _ = self._path_to(shard.arrival(shard.first_state_of(combination)))
             self._report(broken.name, [events])
 
     def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
-        origins = []
+        arrivals = []
         for shard, states in deferred:
-            origins += [self._shards[shard].origin(state) for state in states]
-        self._report_step_after(error, origins)
+            arrivals += [self._shards[shard].arrival(state) for state in states]
+        self._report_step_after(error, arrivals)
 
-    def _report_step_after(self, error: BrokenStepError, origins: list[Origin]) -> None:
+    def _report_step_after(self, error: BrokenStepError, arrivals: list[Arrival]) -> None:
         """Report a violating step, which is possible in one of these states.
 
         If one of them breaks an invariant itself, report that instead: the step is only a consequence.
         """
-        combinations = np.array([origin.combination for origin in origins])
+        combinations = np.array([arrival.combination for arrival in arrivals])
         broken = self._evaluator.evaluate(self.combinations.rows[combinations], self.tables.depth)
         if broken is not None:
-            events, _ = self._path_to(origins[broken.row])
+            events, _ = self._path_to(arrivals[broken.row])
             self._report(broken.name, [events])
             return
         pid, _ = self.tables.nodes.values[error.node]
 
         def candidates() -> Iterator[list[Event]]:
-            for origin in origins:
-                if self.combinations.rows[origin.combination, pid] == error.node:
-                    events, names = self._path_to(origin)
+            for arrival in arrivals:
+                if self.combinations.rows[arrival.combination, pid] == error.node:
+                    events, names = self._path_to(arrival)
                     yield self._followed_by(events, Event(pid, error.input), names)
 
         self._report(error.name, candidates())
 
-    def _origins_of(self, pending: list[Pending]) -> Iterator[Origin]:
+    def _arrivals_of(self, pending: list[Pending]) -> Iterator[Arrival]:
         for part in pending:
             output = self._outputs[part.output]
             for successor in part.successors:
-                yield Origin(
+                yield Arrival(
                     combination=int(output.combinations[successor]),
                     parent=int(output.sources[successor]),
                     step=int(output.steps[successor]),
                     permutation=int(output.permutations[successor]),
                 )
 
-    def _path_to(self, origin: Origin) -> tuple[list[Event], Permutation]:
+    def _path_to(self, arrival: Arrival) -> tuple[list[Event], Permutation]:
         """Return the events that lead to a state, and the permutation from its stored names to those of the events.
 
         The search permuted the state after each step. A behaviour keeps its names, so these permutations are undone.
         """
         backwards = []
-        while origin.parent != NO_STATE:
-            backwards.append(origin)
-            origin = self._shards[origin.parent >> STATE_BITS].origin(origin.parent & STATE_MASK)
+        while arrival.parent != NO_STATE:
+            backwards.append(arrival)
+            arrival = self._shards[arrival.parent >> STATE_BITS].arrival(arrival.parent & STATE_MASK)
         events: list[Event] = []
         names = self.symmetry.permutations[0]
-        for origin in reversed(backwards):
-            executed = self.tables.executed(origin.step)
+        for arrival in reversed(backwards):
+            executed = self.tables.executed(arrival.step)
             events = self._followed_by(events, Event(executed.pid, executed.input), names)
-            names = compose(names, inverse(self.symmetry.permutations[origin.permutation]))
+            names = compose(names, inverse(self.symmetry.permutations[arrival.permutation]))
         return events, names
 
     def _followed_by(self, events: list[Event], event: Event, names: Permutation) -> list[Event]:

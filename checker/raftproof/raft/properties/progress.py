@@ -56,7 +56,7 @@ class Quiet(NamedTuple):
     answered: frozenset[AnsweredRead]
 
 
-class Effects(NamedTuple):
+class StepResult(NamedTuple):
     """The result of a step of one server."""
 
     node: Node
@@ -241,7 +241,7 @@ class CalmCluster:
                 return Quiet(tuple(now), frozenset(answered))
         raise StuckError(f"the servers answer each other without end: s{pid} {LABELS.input(input)}")
 
-    def _execute(self, node: Node, input: Any, hears_leader: bool) -> Effects:
+    def _execute(self, node: Node, input: Any, hears_leader: bool) -> StepResult:
         pid = node.server.id
         try:
             step: Any = self._process.step(replace(node, hears_leader=hears_leader), input)
@@ -251,7 +251,7 @@ class CalmCluster:
             raise StuckError(f"s{pid} {LABELS.input(input)}, and raises {describe(error)}") from None
         deliveries = [(to, Deliver(pid, message)) for to, message in step.sends]
         reads = [AnsweredRead(pid, output.request_id) for output in step.outputs if isinstance(output, core.ReadReady)]
-        return Effects(step.state, deliveries, reads)
+        return StepResult(step.state, deliveries, reads)
 
 
 class Round(NamedTuple):

@@ -70,7 +70,8 @@ def test_shards_ask_before_they_grow() -> None:
 @WORKERS
 @pytest.mark.parametrize(("owner", "name"), [(Shard, "absorb"), (Tables, "resolve"), (ExactSearch, "expand")])
 def test_no_memory_left(owner: type, name: str, workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    whole, fail = getattr(owner, name), raising(MemoryError(), after=40)
+    whole = getattr(owner, name)
+    fail = raising(MemoryError(), after=40)
 
     def failing(*arguments: Any) -> Any:
         fail()
@@ -83,7 +84,8 @@ def test_no_memory_left(owner: type, name: str, workers: int, monkeypatch: pytes
 @WORKERS
 def test_ctrl_c_waits_for_the_threads(workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """A thread that still changes the tables would spoil the figures."""
-    whole, busy = Shard.absorb, threading.Lock()
+    whole = Shard.absorb
+    busy = threading.Lock()
     slow = raising(KeyboardInterrupt(), after=40)
     running: list[int] = []
 

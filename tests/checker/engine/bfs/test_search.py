@@ -49,11 +49,11 @@ def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
 def test_exact_agrees_with_reference(
     system: System, properties: list[Property], goal: Property | None, symmetry: bool
 ) -> None:
-    claims = properties + ([goal] if goal else [])
-    reference = check(system, claims, mode="reference", max_states=LIMIT)
+    checked = properties + ([goal] if goal else [])
+    reference = check(system, checked, mode="reference", max_states=LIMIT)
     if reference.verdict == "inconclusive":
         return
-    exact = check(system, claims, mode="exact", symmetry=symmetry)
+    exact = check(system, checked, mode="exact", symmetry=symmetry)
     assert exact.verdict == reference.verdict
     assert_same_length(exact, reference)
     if reference.complete:

@@ -118,15 +118,16 @@ class Shouter:
 def test_messages_that_nobody_heeds_are_left_out_of_sight() -> None:
     """Each of the two has sent one of 2 ** n sequences when it has counted to n; one state is enough for all."""
     system = System([Shouter(), Shouter()])
-    blind, seeing = search(system, first_guess=10**9), search(system)
+    blind = search(system, first_guess=10**9)
+    seeing = search(system)
     assert blind.local_tuples == seeing.local_tuples == 36
     assert (blind.states, seeing.states) == (63**2, 36)
 
 
 def test_a_step_property_sees_deliveries_that_do_nothing() -> None:
     """A message that does nothing still makes a difference if a property minds its arrival."""
-    claim = always_step("silence", lambda before, given, step: not (isinstance(given, Deliver) and before == 3))
-    assert search(System([Shouter(), Shouter()]), [claim]).counterexample is not None
+    invariant = always_step("silence", lambda before, given, step: not (isinstance(given, Deliver) and before == 3))
+    assert search(System([Shouter(), Shouter()]), [invariant]).counterexample is not None
     seen = sometimes("a sound", lambda before, given, step: given == Deliver(0, ("odd", 2)), over="step")
     assert check(System([Shouter(), Shouter()]), [seen]).verdict == "holds"
 
@@ -230,7 +231,7 @@ class OneIsDeaf(NoticingScenario):
         return ghost - {pid} if len(ghost) == 2 else FORBID
 
 
-def rename(value: Any, permutation: tuple[int, ...]) -> Any:
+def permute(value: Any, permutation: tuple[int, ...]) -> Any:
     match value:
         case Named(pid, at):
             return Named(permutation[pid], at)
@@ -242,8 +243,8 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_what_a_scenario_forbids_to_one_process_it_may_allow_to_another(first_guess: int) -> None:
-    """The sender is deaf for good; this must not be taken for a deaf receiver, of which the sender is a renaming."""
-    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=rename)
+    """The sender is deaf for good; this must not be taken for a deaf receiver, of which the sender is a permutation."""
+    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=permute)
     assert_same_as_reference(system, first_guess=first_guess)
     seen = sometimes("all heard", lambda states, _: "heard that" in {state.at for state in states}, "cluster")
     assert_same_as_reference(system, [seen], first_guess=first_guess)
@@ -301,8 +302,8 @@ def test_nobody_needs_to_be_prepared_for_what_never_happens(first_guess: int) ->
     ):
         assert_same_as_reference(system, first_guess=first_guess)
     for symmetric in (True, False):
-        claim = always_step("prepared", is_prepared, symmetric=symmetric)
-        assert_same_as_reference(System([Sender(), StrictReceiver(0)]), [claim], first_guess)
+        invariant = always_step("prepared", is_prepared, symmetric=symmetric)
+        assert_same_as_reference(System([Sender(), StrictReceiver(0)]), [invariant], first_guess)
 
 
 class Voter:
@@ -342,7 +343,7 @@ class OneVote(NoticingScenario):
 @pytest.mark.parametrize("processes", [3, 5])
 def test_a_step_between_any_two_processes_is_judged(mode: Any, processes: int) -> None:
     """A predicate may name both the process that takes the step and the sender of what it receives."""
-    system = System([Voter(processes)] * processes, scenario=OneVote(), permute=rename)
+    system = System([Voter(processes)] * processes, scenario=OneVote(), permute=permute)
     for pid, sender in ((0, 1), (1, 0), (processes - 1, 0)):
 
         def is_other(before: Named, given: Any, step: Step, names: Any = (pid, sender)) -> bool:
@@ -364,8 +365,8 @@ class DeafSenderAndReceiver(SenderAndReceiver):
 @pytest.mark.parametrize("heard", ["this", "that"])
 @pytest.mark.parametrize("pid", [0, 1])
 def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, heard: str, first_guess: int) -> None:
-    """Under every name, whichever of the messages was left out of sight: a claim is broken, a witness found."""
-    system = System([DeafSenderAndReceiver()] * 2, permute=rename)
+    """Under every name, whichever of the messages was left out of sight: an invariant is broken, a witness found."""
+    system = System([DeafSenderAndReceiver()] * 2, permute=permute)
 
     def is_it(before: Named, given: Any, step: Step) -> bool:
         return before == Named(pid, "open") and given == Deliver(1 - pid, heard)
@@ -375,9 +376,9 @@ def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, h
 
     with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
         for judge, symmetric in ((is_it, False), (hears_it, True)):
-            claim = always_step("never", lambda *step, judge=judge: not judge(*step), symmetric=symmetric)
+            invariant = always_step("never", lambda *step, judge=judge: not judge(*step), symmetric=symmetric)
             witness = sometimes("once", judge, "step", symmetric=symmetric)
-            assert check(system, [claim]).verdict == "violated"
+            assert check(system, [invariant]).verdict == "violated"
             assert check(system, [witness]).verdict == "holds"
 
 
@@ -424,7 +425,7 @@ class OneSpeaker(NoticingScenario):
         return 1 if ghost == 0 else FORBID
 
 
-def rename_friends(value: Any, permutation: tuple[int, ...]) -> Any:
+def permute_friends(value: Any, permutation: tuple[int, ...]) -> Any:
     if not isinstance(value, Friend):
         return value
     friend = None if value.friend is None else permutation[value.friend]
@@ -433,7 +434,7 @@ def rename_friends(value: Any, permutation: tuple[int, ...]) -> Any:
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_what_makes_a_difference_depends_on_the_names_in_a_state(first_guess: int) -> None:
-    system = System([Confidant()] * 3, scenario=OneSpeaker(), permute=rename_friends)
+    system = System([Confidant()] * 3, scenario=OneSpeaker(), permute=permute_friends)
     assert_same_as_reference(system, first_guess=first_guess)
 
 
@@ -484,6 +485,6 @@ def test_answers_and_minutes_make_a_difference(first_guess: int) -> None:
 
 @pytest.mark.parametrize("pid", [0, 1])
 def test_states_are_judged_under_every_name(pid: int) -> None:
-    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=rename)
-    claim = always("not it", lambda states, _: states[pid].at != "heard this", "cluster")
-    assert check(system, [claim]).verdict == "violated"
+    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=permute)
+    invariant = always("not it", lambda states, _: states[pid].at != "heard this", "cluster")
+    assert check(system, [invariant]).verdict == "violated"
