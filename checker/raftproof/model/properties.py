@@ -182,8 +182,8 @@ def always(
         ValueError: The name is empty, or the arguments do not fit together.
 
     Example:
-        >>> one_leader = always("One Leader", lambda a, b: not (a == b == "leader"), over="pair")
-        >>> one_leader.predicate("leader", "follower")
+        >>> exclusive = always("One Holder", lambda a, b: not (a == b == "holding"), over="pair")
+        >>> exclusive.predicate("holding", "waiting")
         True
     """
     return Property(name, Kind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
@@ -253,7 +253,7 @@ def sometimes(
         ValueError: The name is empty, or the arguments do not fit together.
 
     Example:
-        >>> sometimes("A leader is elected", lambda state: state == "leader").predicate("leader")
+        >>> sometimes("The lock is taken", lambda state: state == "holding").predicate("holding")
         True
     """
     return Property(name, Kind.SOMETIMES, over, predicate, source, view, ghost_view, symmetric)
@@ -333,7 +333,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
         ValueError: The name is empty, or the arguments do not fit together.
 
     Example:
-        >>> eventually("Elected", lambda state: state == "leader", unfair=lambda input: input == "crash").goal_scope
+        >>> eventually("Finishes", lambda state: state == "done", unfair=lambda input: input == "crash").goal_scope
         'some process'
     """
     return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
