@@ -1,4 +1,13 @@
-"""Engines that explore every behaviour of a system. No engine knows Raft."""
+"""Engines that explore every behaviour of a system. No engine knows Raft.
+
+Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
+of all searches), and `checking` (`check`, which runs one).
+
+- Faster searches: `bfs`, `covering` and `merging`. They share `tables`, `symmetry` and `jit`.
+- Properties: `monitor` for safety, `liveness` for liveness and deadlock.
+- After a search: `counterexamples`, `shrinking`, `audit`, and `result`.
+- Other ways to explore: `simulation` (random walks), `partitions` (in several processes), `graph` (as a graph).
+"""
 
 from raftproof.budget import Progress
 from raftproof.engine.checking import MODES, Mode, check

@@ -20,7 +20,7 @@ from raftproof.model import Deliver, Envelope, Network, Send, Step, System, Valu
 from raftproof.model.networks import NETWORKS, Contents, after_send
 
 Permutation = tuple[int, ...]
-"""The process with pid i is renamed to permutation[i]."""
+"""The process with pid i gets the pid permutation[i]."""
 
 REMEDY = (
     "but permute declares the processes interchangeable: give the system no permute, or explore with symmetry=False"
@@ -159,23 +159,23 @@ class Symmetry:
     def verify_inputs(self, pid: int, local: Value, inputs: tuple[Value, ...]) -> None:
         """Raise AsymmetryError unless a permuted process has the same inputs, permuted."""
         for permutation in [self.permutations[number] for number in self.step_probes]:
-            renamed = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
-            if renamed != {self.value(input, permutation) for input in inputs}:
+            permuted = frozenset(self._system.processes[permutation[pid]].inputs(self.value(local, permutation)))
+            if permuted != {self.value(input, permutation) for input in inputs}:
                 self.refuse(f"process {pid} in {local!r} has other inputs than its permutations")
 
     def refuse(self, text: str) -> NoReturn:
         """Raise AsymmetryError: the processes are not interchangeable."""
         raise AsymmetryError(f"{text}; {REMEDY}")
 
-    def is_renamed(self, step: Step | None, permutation: Permutation, renamed: Step | None) -> bool:
+    def is_permuted(self, step: Step | None, permutation: Permutation, permuted: Step | None) -> bool:
         """Return whether the second step is the permuted first one, ignoring irrelevant order."""
-        if step is None or renamed is None:
-            return step is renamed
+        if step is None or permuted is None:
+            return step is permuted
         sends = tuple([Send(permutation[to], self.value(message, permutation)) for to, message in step.sends])
         step = Step(self.value(step.state, permutation), sends)
-        if sends == renamed.sends:
-            return step.state == renamed.state
-        return comparable(step, self._system.network) == comparable(renamed, self._system.network)
+        if sends == permuted.sends:
+            return step.state == permuted.state
+        return comparable(step, self._system.network) == comparable(permuted, self._system.network)
 
 
 def comparable(step: Step, network: Network) -> tuple[Value, Contents]:

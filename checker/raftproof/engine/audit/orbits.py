@@ -63,7 +63,7 @@ class Orbits:
             permuted, permuted_notice = second
             if isinstance(step, Exception):
                 continue
-            if isinstance(permuted, Exception) or not self._symmetry.is_renamed(step, permutation, permuted):
+            if isinstance(permuted, Exception) or not self._symmetry.is_permuted(step, permutation, permuted):
                 self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
             if notices.setdefault((notice, permutation), permuted_notice) != permuted_notice:
                 self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")

@@ -179,7 +179,7 @@ class Effects:
         elif step is not None and permuted_step is not None and does_nothing(permuted_step, permuted.before):
             is_same = does_nothing(step, delivery.before)  # this saves permuting the state
         else:
-            is_same = self._symmetry.is_renamed(step, self._symmetry.permutations[permutation], permuted_step)
+            is_same = self._symmetry.is_permuted(step, self._symmetry.permutations[permutation], permuted_step)
         if not is_same:
             self._refuse(permuted)
 

@@ -355,7 +355,7 @@ class Tables:
         """Execute a permutation of a step. Raises ModelError unless it gives the permuted `result`."""
         names = self.symmetry.permutations[permutation]
         permuted = self._execute(node, input, permutation)
-        if isinstance(permuted.step, Exception) or not self.symmetry.is_renamed(result, names, permuted.step):
+        if isinstance(permuted.step, Exception) or not self.symmetry.is_permuted(result, names, permuted.step):
             pid, state = self.nodes.values[node]
             self.symmetry.refuse(f"process {pid} in {state!r} does with {input!r} other than its permutations")
         return permuted
