@@ -4,6 +4,7 @@ Any other exception is a bug in raftproof. The command line prints a `RaftproofE
 other exceptions it prints the traceback and exits with 70. A violated property is not an error, but a verdict.
 """
 
+import traceback
 from collections.abc import Iterable
 from difflib import get_close_matches
 
@@ -73,3 +74,10 @@ def missing_extra(feature: str, extra: str) -> UsageError:
     The advice installs from a clone, because raftproof is not on PyPI.
     """
     return UsageError(f"{feature} needs the extra {extra!r}: in your clone of raftproof, run pip install '.[{extra}]'")
+
+
+def unexpected_exit(error: SystemExit) -> ModelError:
+    """Return the error for user code that tried to end the program, with the place of the call."""
+    frame, line = list(traceback.walk_tb(error.__traceback__))[-1]
+    place = f"{frame.f_code.co_filename}:{line}"
+    return ModelError(f"the checked code raised SystemExit({error.code!r}) at {place}: expected it to return")

@@ -26,7 +26,7 @@ from itertools import islice
 from pathlib import Path
 from typing import Any, NamedTuple, TypeVar
 
-from raftproof.errors import RaftproofError, UsageError, missing_extra
+from raftproof.errors import RaftproofError, UsageError, missing_extra, unexpected_exit
 
 T = TypeVar("T")
 R = TypeVar("R")
@@ -126,11 +126,10 @@ def call(code: Callable[[], str], expected: str, function: Callable[[T], R], ite
         return TaskOutcome(error=error)
     except SystemExit as error:
         # Without this, the worker would end, and its task would be repeated as if it had lacked memory.
-        frame, line = list(traceback.walk_tb(error.__traceback__))[-1]
+        frame, _ = list(traceback.walk_tb(error.__traceback__))[-1]
         if frame.f_globals.get("__name__", "").startswith("ray."):
             raise  # Ray is stopping this worker
-        text = f"the code in a worker raised SystemExit({error.code!r}) at {frame.f_code.co_filename}:{line}"
-        return TaskOutcome(error=RaftproofError(text))
+        return TaskOutcome(error=unexpected_exit(error))
 
 
 @cache

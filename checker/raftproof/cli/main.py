@@ -16,7 +16,7 @@ from typer.core import TyperCommand
 from raftproof.cli.catalogue import COMMANDS, GROUPS, OTHER_WORDS, Command, commands_in
 from raftproof.cli.exits import INCONCLUSIVE, INTERNAL_ERROR, SUCCESS, USAGE_ERROR
 from raftproof.cli.help import command_help, group_help, program_help
-from raftproof.errors import RaftproofError, UsageError, unknown_name
+from raftproof.errors import RaftproofError, UsageError, unexpected_exit, unknown_name
 from raftproof.version import __version__
 
 HELP_OPTIONS = ["-h", "--help"]
@@ -116,6 +116,10 @@ def run_command(command: Command, arguments: list[str]) -> int:
         code = parser.main(arguments, prog_name=f"raftproof {command.name}", standalone_mode=False)
     except ClickException as error:
         raise usage_error_of(error, parser) from error
+    except SystemExit as error:
+        if isinstance(error.__context__, BrokenPipeError):  # typer exits with 1, which would mean "violated"
+            raise error.__context__ from None
+        raise unexpected_exit(error) from error  # sys.exit(0) in --rules must not look like "holds"
     if code == INTERRUPTED_IN_TYPER:
         raise KeyboardInterrupt
     return int(code or SUCCESS)

@@ -20,6 +20,10 @@ class Alone(Raft):
 
 class Same(Raft):
     pass
+
+class Exits(Raft):
+    def quorum(self, voters):
+        raise SystemExit(0)
 """
 SMALL = "--terms 1 --entries 0 --crashes 0"
 
@@ -49,6 +53,14 @@ def test_the_rules_decide_the_verdict(command: str, capsys: Capture) -> None:
         code, out, _ = run([*command.split(), "--rules", rules], capsys)
         assert code == (4 if (command.split()[0], rules) == ("check", "mine:Same") else expected)
         assert rules in out
+
+
+@pytest.mark.parametrize("command", [f"check {SMALL}", "simulate --seed 1 --walks 1 --steps 100"])
+def test_a_rule_that_exits_is_not_a_pass(command: str, capsys: Capture) -> None:
+    code, out, err = run([*command.split(), "--rules", "mine:Exits"], capsys)
+    assert (code, out) == (2, "")
+    assert "raised SystemExit(0) at" in err
+    assert "mine.py:13" in err
 
 
 @pytest.mark.parametrize("variant", ["--rules mine:Alone", "--rules mine:Same --mutant half-rounded-down"])

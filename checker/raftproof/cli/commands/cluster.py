@@ -46,7 +46,7 @@ def cluster(
     ports = [launcher.Ports(client_port + n * port_spacing, peer_port + n * port_spacing) for n in range(servers)]
     given = f"--client-port {client_port}, --peer-port {peer_port}, --port-spacing {port_spacing}"
     require_ports([port for pair in ports for port in pair], f"{given}: {servers} servers need")
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(SUCCESS))  # by an exception, so that the servers are stopped
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C, so that the servers are stopped
     try:
         with launcher.local_cluster(ports, data_dir) as running:
             if launcher.wait_for_leader(running):
