@@ -101,7 +101,8 @@ def middle(figures: Sequence[Figures]) -> Figures:
 def soak(minutes: int) -> None:
     """Write the same keys with automatic compaction. Print the largest memory and folder in each tenth of the time."""
     with running("raftproof", "--auto-compaction-retention=1m") as (members, folder):
-        done, began = 0, time.monotonic()
+        done = 0
+        began = time.monotonic()
         print(f"{'minutes':>7} {'puts':>10} {'memory':>12} {'folder':>12}")
         for tenth in range(1, 11):
             memory = size = 0

@@ -30,7 +30,8 @@ from raftproof.engine import Mode
 from raftproof.raft import Bounds, raft_properties, raft_system
 
 ROOT = Path(__file__).parent.parent
-RUNS, SHORT_SECONDS = 3, 20.0
+RUNS = 3
+SHORT_SECONDS = 20.0
 """How often an exploration is measured that takes less than so many seconds."""
 
 COMPILED = os.environ | {"RAFTPROOF_KERNELS": "compiled"}
@@ -54,9 +55,11 @@ class Way:
     max_states: int | None = None
 
 
-REFERENCE, COVERING = Way("reference"), Way("covering", symmetry=True)
+REFERENCE = Way("reference")
+COVERING = Way("covering", symmetry=True)
 CUT_OFF = Way("reference", max_states=500_000)
-ONE, TWO = Way("exact", workers=1), Way("exact", workers=2)
+ONE = Way("exact", workers=1)
+TWO = Way("exact", workers=2)
 ALL = (REFERENCE, ONE, TWO, COVERING)
 
 
@@ -142,7 +145,9 @@ def rows(quick: bool) -> Iterator[list[str]]:
 
 def cells(figures: Figures, reference: Figures | None, way: Way) -> list[str]:
     """Return figures as text. Transitions a second are compared where engines take the same ones, else seconds."""
-    states, transitions, seconds = figures.states, figures.transitions, figures.seconds
+    states = figures.states
+    transitions = figures.transitions
+    seconds = figures.seconds
     ratio = ""
     if reference:
         rates = transitions / seconds / (reference.transitions / reference.seconds)

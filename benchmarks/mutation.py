@@ -147,7 +147,8 @@ def install(mutation: Mutation) -> None:
     module = sys.modules[mutation.module]
     names = dict(vars(module))
     exec(mutation.source, names)
-    original, mutated = reduce(getattr, mutation.function.split("."), module), names[mutation.function.split(".")[-1]]
+    original = reduce(getattr, mutation.function.split("."), module)
+    mutated = names[mutation.function.split(".")[-1]]
     original.__code__ = mutated.__code__
     original.__defaults__ = mutated.__defaults__
 

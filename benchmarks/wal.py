@@ -35,7 +35,8 @@ def opened(path: Path) -> Folder:
 
 def milliseconds_of_sync(path: Path, seconds: float) -> float:
     """Return how long the device takes to write and sync a record's bytes, in the middle."""
-    descriptor, times = os.open(path / "plain", os.O_WRONLY | os.O_CREAT | os.O_TRUNC), []
+    descriptor = os.open(path / "plain", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+    times = []
     end = time.perf_counter() + seconds
     while (begin := time.perf_counter()) < end:
         os.write(descriptor, COMMAND)
@@ -47,7 +48,8 @@ def milliseconds_of_sync(path: Path, seconds: float) -> float:
 
 async def appended(path: Path, batch: int, seconds: float) -> tuple[float, float]:
     """Return records a second, and the milliseconds that a sync of a batch takes, in the middle."""
-    folder, times = opened(path), []
+    folder = opened(path)
+    times = []
     begin = time.perf_counter()
     while time.perf_counter() < begin + seconds:
         for _ in range(batch):
@@ -69,7 +71,8 @@ def opening(path: Path, records: int) -> tuple[float, float, float]:
     asyncio.run(folder.sync())
     folder.close()
     size = sum(file.stat().st_size for file in (path / "wal").iterdir())
-    begin, begin_cpu = time.perf_counter(), time.process_time()
+    begin = time.perf_counter()
+    begin_cpu = time.process_time()
     opened(path).close()
     return size / (1 << 20), (time.perf_counter() - begin) * 1000, (time.process_time() - begin_cpu) * 1000
 

@@ -72,7 +72,8 @@ async def served(data: bytes) -> None:
     """Send bytes in two parts; raise exceptions that the server reports as internal errors."""
     failures: list[dict[str, Any]] = []
     asyncio.get_running_loop().set_exception_handler(lambda _, context: failures.append(context))
-    transport, connection = Recorder(), HttpConnection(answer, set(), SharedBudgets(lambda: ()))
+    transport = Recorder()
+    connection = HttpConnection(answer, set(), SharedBudgets(lambda: ()))
     connection.connection_made(transport)
     for part in (data[: len(data) // 2], data[len(data) // 2 :]):
         if part and not transport.is_closed:

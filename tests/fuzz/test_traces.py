@@ -50,7 +50,8 @@ def test_traces(form: FormatName, tmp_path: Path) -> None:
 @pytest.mark.parametrize("form", ["raftproof", "etcd"])
 def test_extreme_numbers_in_traces(form: FormatName, tmp_path: Path) -> None:
     """Each number in a trace is replaced by extreme ones, in the first line of each kind."""
-    lines, seen = samples(form)[-1].splitlines(), set()
+    lines = samples(form)[-1].splitlines()
+    seen = set()
     for position, line in enumerate(lines):
         value = msgspec.json.decode(line)
         kind = str(value.get("event", {}).get("name") if form == "etcd" else [*value, value.get("event")])

@@ -57,12 +57,15 @@ def test_extreme_numbers_with_valid_checksums() -> None:
     """The records are intact but false: an earlier version accepted them from faulty servers."""
     system = synced_log(4)
     content = system.content(SEGMENT)
-    records, offset, checksum = [], 0, 0
+    records = []
+    offset = 0
+    checksum = 0
     while offset < len(content):
         record = record_at(memoryview(content), offset, checksum)
         assert not record.fault
         records.append((RecordKind(record.kind), bytes(record.payload)))
-        offset, checksum = record.end, 0 if record.kind == RecordKind.SEGMENT_HEADER else record.checksum
+        offset = record.end
+        checksum = 0 if record.kind == RecordKind.SEGMENT_HEADER else record.checksum
     assert sum(RECORD_HEADER_BYTES + len(payload) for _, payload in records) == len(content)
     for position, (kind, payload) in enumerate(records):
         for changed in with_extreme_numbers(payload):
@@ -71,8 +74,10 @@ def test_extreme_numbers_with_valid_checksums() -> None:
 
 
 def chained(records: list[tuple[RecordKind, bytes]]) -> bytes:
-    segment, previous = b"", 0
+    segment = b""
+    previous = 0
     for kind, payload in records:
         record, checksum = encode_record(kind, payload, previous)
-        segment, previous = segment + record, 0 if kind == RecordKind.SEGMENT_HEADER else checksum
+        segment = segment + record
+        previous = 0 if kind == RecordKind.SEGMENT_HEADER else checksum
     return segment

@@ -125,7 +125,8 @@ def test_a_torn_step_is_all_that_anybody_can_know_of_it() -> None:
 
 def test_a_torn_step_of_the_same_term_leaves_the_role() -> None:
     disk = DurableState(1, 0, Log((Entry(1), Entry(1, b"v"))))
-    before, after = leader(), CLUSTER.step(leader(), ClientRequest(b"w")).state
+    before = leader()
+    after = CLUSTER.step(leader(), ClientRequest(b"w")).state
     known = known_of_torn_step(before, after, disk, ())
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 

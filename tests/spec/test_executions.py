@@ -223,7 +223,8 @@ def test_a_restart_may_keep_what_was_committed() -> None:
     """The proof is also about servers that come back from a snapshot: they know entries as committed."""
     run = next(run for run in usual_operation(RAFT) if run.steps[-1].action == "Restart")
     server = run.steps[-1].arguments["n"]
-    known, kept = run.before["commit_index"][(server,)], run.state["commit_index"][(server,)]
+    known = run.before["commit_index"][(server,)]
+    kept = run.state["commit_index"][(server,)]
     assert (known, kept) == (3, 1)
 
 
@@ -289,7 +290,9 @@ RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}
 @pytest.mark.parametrize("servers", RATES)
 def test_guided_executions_commit(servers: int) -> None:
     universe = cluster(servers, terms=6, indexes=3, messages=12, values=2)
-    guided, walks, commits = Walker(Evaluator(RAFT, universe), guided=1.0), 30, 0
+    guided = Walker(Evaluator(RAFT, universe), guided=1.0)
+    walks = 30
+    commits = 0
     for seed in range(walks):
         commits += any(run.steps[-1].action == "AdvanceCommitIndex" for run in guided.walk(Random(seed), 100))
     assert commits / walks >= RATES[servers]

@@ -4,7 +4,8 @@ import pytest
 
 from raftspec.keyvalue import CompareAndSet, Delete, Get, ListPrefix, Operation, Put, Result, Store, apply, document
 
-ONE, TWO = document({"n": 1}), document({"n": 2})
+ONE = document({"n": 1})
+TWO = document({"n": 2})
 
 EXAMPLES: list[tuple[Store, Operation, Store, Result]] = [
     ({}, Put("a", ONE), {"a": ONE}, Result(True)),

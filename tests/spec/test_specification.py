@@ -129,7 +129,8 @@ def is_variable(expression: Expression, variable: Variable) -> bool:
 
 def not_local(action: Action) -> set[str]:
     """Return the parts of other servers' states that an action reads or changes."""
-    server, found = action.parameters[0], set()
+    server = action.parameters[0]
+    found = set()
     own = {parameter.name: parameter for parameter in action.parameters}
     for expression in read_by_the_state(action):
         for apply in applications(expression, own):

@@ -142,7 +142,8 @@ def test_no_function_of_the_core_changes_a_table_of_its_module(module: str) -> N
             if isinstance(node, ast.Subscript) and isinstance(node.ctx, ast.Store | ast.Del):
                 assert not (isinstance(node.value, ast.Name) and node.value.id in tables), f"{module}:{node.lineno}"
             if isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute):
-                owner, changes = node.func.value, {"append", "add", "update", "setdefault", "pop", "clear", "extend"}
+                owner = node.func.value
+                changes = {"append", "add", "update", "setdefault", "pop", "clear", "extend"}
                 assert not (isinstance(owner, ast.Name) and owner.id in tables and node.func.attr in changes), module
 
 

@@ -59,7 +59,8 @@ def damaged(draw: st.DrawFn, samples: Sequence[bytes]) -> bytes:
                 middle = bytes(byte ^ 1 << draw(st.integers(0, 7)) for byte in data[start : min(end, start + 8)])
                 end = min(end, start + 8)
             case _:
-                middle, end = b"", len(data)
+                middle = b""
+                end = len(data)
         data = data[:start] + middle + data[end:]
     return data
 
@@ -77,7 +78,8 @@ def fuzz(read: Callable[[bytes], object], samples: Sequence[bytes], refusals: tu
         Path("/proc/self/clear_refs").write_text("5", encoding="ascii")  # forget the peak of earlier tests (Linux)
     before = peak_bytes()
     if FUZZ_SECONDS:
-        end, number = time.monotonic() + FUZZ_SECONDS, time.time_ns()
+        end = time.monotonic() + FUZZ_SECONDS
+        number = time.time_ns()
         while time.monotonic() < end:
             number += 1
             chosen = settings(max_examples=2000, database=None, report_multiple_bugs=False)

@@ -42,7 +42,8 @@ def result(*arguments: str, folder: Path | None = None) -> Any:
 @pytest.mark.parametrize("option", ["--partitions=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
-    divided, whole = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path), result(*CHECK)
+    divided = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path)
+    whole = result(*CHECK)
     assert (tmp_path / "dying.py.killed").exists()
     assert divided["verdict"] == "vacuous", "it is complete, but no step differs from Raft's"
     assert (divided["cells"], divided["local_tuples"]) == (2, whole["local_tuples"])
@@ -60,7 +61,8 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: Path) -> None:
-    check, random = [*CHECK, "--crashes=2", "--partitions=18"], Random()
+    check = [*CHECK, "--crashes=2", "--partitions=18"]
+    random = Random()
     for _ in range(5):
         with subprocess.Popen([*PROGRAM, *check, f"--checkpoint={tmp_path}"], stderr=subprocess.PIPE) as process:
             any(b": complete" in line for line in process.stderr)

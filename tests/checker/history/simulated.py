@@ -48,14 +48,16 @@ def answer_register(state: State, operation: Operation) -> Any:
 
 
 def ask_keyvalue(random: Random) -> Operation:
-    key, text = random.choice("ab"), random.choice("xyz")
+    key = random.choice("ab")
+    text = random.choice("xyz")
     function = random.choice(["get", "get", "put", "append", "delete", "cas"])
     value = {"put": text, "append": text, "cas": (random.choice([None, "x", "y"]), text)}.get(function)
     return Operation(function, key, value)
 
 
 def answer_keyvalue(state: State, operation: Operation) -> Any:
-    key, value = str(operation.key), operation.value
+    key = str(operation.key)
+    value = operation.value
     match operation.function:
         case "get":
             return state.get(key)
@@ -75,7 +77,8 @@ def answer_keyvalue(state: State, operation: Operation) -> Any:
 
 
 def ask_etcd(random: Random) -> Operation:
-    key, number = random.choice("ab"), random.randrange(3)
+    key = random.choice("ab")
+    number = random.randrange(3)
     put = {"f": "put", "key": key, "value": number}
     get = {"f": "get", "key": key}
     compare = {
@@ -172,7 +175,8 @@ def simulated(
     state: State = {}
     older: list[State] = []
     events: list[ClientEvent] = []
-    idle, names = list(range(processes)), processes
+    idle = list(range(processes))
+    names = processes
     waiting: dict[int, Operation] = {}
     done: dict[int, tuple[Operation, Hashable]] = {}
     while operations or waiting or done:

@@ -21,7 +21,8 @@ from tests.conftest import ROOT
 pytest_plugins = ["pytester"]
 
 HISTORIES = ROOT / "tests" / "data" / "histories"
-GOOD, BAD = str(HISTORIES / "read-your-write.log"), str(HISTORIES / "stale-read.log")
+GOOD = str(HISTORIES / "read-your-write.log")
+BAD = str(HISTORIES / "stale-read.log")
 COMMAND = [sys.executable, "-m", "raftproof", "judge", "history"]
 
 

@@ -46,7 +46,8 @@ def require_linearization(model: Model, calls: tuple[ClientCall, ...], order: tu
 @settings(max_examples=cases(400, part=4))
 @given(SEEDS, st.integers(2, 6), st.integers(1, 4))
 def test_the_verdict_is_that_of_trying_everything(name: str, seed: int, operations: int, processes: int) -> None:
-    world, random = WORLDS[name], Random(seed)
+    world = WORLDS[name]
+    random = Random(seed)
     events = faulty(world, random, operations, processes)
     judgement = judge_history(events, model=world.model)
     expected = is_linearizable_by_keys(world.model, calls_of(events))
@@ -64,7 +65,8 @@ def is_linearizable_by_keys(model: Model, calls: list[ClientCall]) -> bool:
 def rejected(
     name: str, seed: int, operations: int, processes: int
 ) -> tuple[HistoryJudgement, list[ClientEvent]] | None:
-    world, random = WORLDS[name], Random(seed)
+    world = WORLDS[name]
+    random = Random(seed)
     events = faulty(world, random, operations, processes)
     judgement = judge_history(events, model=world.model)
     return (judgement, events) if judgement.explanation else None
@@ -118,7 +120,8 @@ def without_all_but(calls: list[ClientCall], needed: set[int]) -> list[ClientCal
 def test_a_history_with_fewer_outcomes_is_no_less_linearizable(
     name: str, seed: int, operations: int, processes: int
 ) -> None:
-    world, random = WORLDS[name], Random(seed)
+    world = WORLDS[name]
+    random = Random(seed)
     events = faulty(world, random, operations, processes)
     before = judge_history(events, model=world.model).verdict
     fewer = [replace(event, type="info") if random.random() < 0.3 and event.type == "ok" else event for event in events]

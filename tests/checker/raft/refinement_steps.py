@@ -29,7 +29,9 @@ from raftproof.model import Deliver, Send
 from raftproof.raft.process import Crash, Node
 
 FOLLOWER, PRE_CANDIDATE, CANDIDATE, LEADER = Role
-NO_OP, W1, W2 = Entry(1), Entry(1, b"w1"), Entry(1, b"w2")
+NO_OP = Entry(1)
+W1 = Entry(1, b"w1")
+W2 = Entry(1, b"w2")
 OF_TERM_2 = Entry(2)
 
 
@@ -57,7 +59,8 @@ def from_1(message: Message) -> Deliver:
     return Deliver(1, message)
 
 
-VOTE, ACK = RequestVoteResponse(1, True), AppendEntriesResponse(1, True, 1)
+VOTE = RequestVoteResponse(1, True)
+ACK = AppendEntriesResponse(1, True, 1)
 HEARTBEAT = AppendEntries(1, 0, 0)
 
 STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | None]] = {

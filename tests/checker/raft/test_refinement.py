@@ -423,7 +423,8 @@ def test_every_crash_of_any_server_is_the_specifications(server: ServerState) ->
 def steps(draw: st.DrawFn) -> tuple[Node, Any, Step]:
     """A step of the implementation, or one that leads somewhere else, or sends what another server would send."""
     (server, given_), other = draw(s.servers_and_inputs()), draw(s.servers())
-    before, input = node(server), model_input(given_)
+    before = node(server)
+    input = model_input(given_)
     step = PROCESS.step(before, input)
     assert step is not None
     is_strange = other.role is FOLLOWER and not isinstance(input, Compact)

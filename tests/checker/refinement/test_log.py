@@ -17,7 +17,9 @@ def log_of(terms: list[int], start: int = 0) -> Log:
 
 @given(TERMS, st.integers(0, 12), st.integers(0, 12))
 def test_cut_and_part(terms: list[int], start: int, last: int) -> None:
-    log, start, last = log_of(terms), min(start, len(terms)), min(last, len(terms))
+    log = log_of(terms)
+    start = min(start, len(terms))
+    last = min(last, len(terms))
     assert [entry.term for entry in log.cut(last)] == terms[:last]
     part = log.part(min(start, last), last)
     assert [entry.term for entry in part] == terms[min(start, last) : last]
@@ -36,7 +38,8 @@ def test_the_first_difference(one: list[int], other: list[int], start: int) -> N
 
 @given(TERMS, TERMS, st.integers(0, 12), st.integers(0, 12))
 def test_the_first_difference_of_a_range(one: list[int], other: list[int], start: int, last: int) -> None:
-    start, last = min(start, len(other)), min(last, len(other))
+    start = min(start, len(other))
+    last = min(last, len(other))
     places = [place for place in range(start + 1, last + 1) if one[place - 1 : place] != other[place - 1 : place]]
     expected = min(places, default=max(start, last) + 1)
     assert log_of(one).first_difference(log_of(other), start, last) == expected
@@ -44,7 +47,8 @@ def test_the_first_difference_of_a_range(one: list[int], other: list[int], start
 
 @given(TERMS, TERMS)
 def test_common_entries_and_a_match_after_the_first_difference(one: list[int], other: list[int]) -> None:
-    log, theirs = log_of(one), log_of(other)
+    log = log_of(one)
+    theirs = log_of(other)
     same = [mine == their for mine, their in zip(one, other, strict=False)]
     common = same.index(False) if False in same else len(same)
     assert log.common_with(theirs) == common

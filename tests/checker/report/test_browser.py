@@ -102,7 +102,8 @@ def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
     assert "BecomeLeader (section 5.2)" in page.inner_text("#actions")
     assert page.locator("#servers mark").all_inner_texts() == ["leader"]
     click(page, "write w1", "s2 stores entries 1 to 2", "commits entries 1 to 2")
-    committed, address = page.locator(".moved .committed"), page.url
+    committed = page.locator(".moved .committed")
+    address = page.url
     expect(committed).to_have_count(2)
     assert_fits(page, "explorer")
     page.get_by_label("Back").click()
@@ -154,7 +155,8 @@ def test_a_long_search_can_be_stopped(page: Page) -> None:
 
 
 def test_figure_8_by_clicks_and_as_a_report(page: Page, tmp_path: Path) -> None:
-    options, report = "--mutant commit-old-terms --terms 4 --entries 0 --crashes 0 --batch 1", tmp_path / "report.html"
+    options = "--mutant commit-old-terms --terms 4 --entries 0 --crashes 0 --batch 1"
+    report = tmp_path / "report.html"
     with served(options) as mutant:
         page.goto(mutant)
         click(page, *FIGURE_8)
@@ -239,7 +241,8 @@ def test_only_the_own_page_can_drive_the_server(url: str) -> None:
         with response:
             return response.status
 
-    own, question = url.rstrip("/"), b'{"address": ""}'
+    own = url.rstrip("/")
+    question = b'{"address": ""}'
     assert status("ask", question, Origin=own) == 200
     assert status("ask", question) == 403
     assert {

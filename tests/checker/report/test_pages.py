@@ -27,7 +27,8 @@ TRACES = ROOT / "tests/data/traces/cases"
 
 
 def random_walk(explorer: Explorer, seed: int, steps: int) -> Cursor:
-    cursor, random = explorer.cursor(""), Random(seed)
+    cursor = explorer.cursor("")
+    random = Random(seed)
     for _ in range(steps):
         if ids := [id for id, option in cursor.options().items() if option.after != option.before]:
             cursor.take(random.choices(ids, [1 if "i" in id else 6 for id in ids])[0])
@@ -90,7 +91,8 @@ def test_values_of_own_systems_are_compared_as_values_or_refused() -> None:
 
 
 def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
-    explorer, condition = RaftExplorer(Bounds(servers=2, terms=1, crashes=1)), "A server restarts after a vote"
+    explorer = RaftExplorer(Bounds(servers=2, terms=1, crashes=1))
+    condition = "A server restarts after a vote"
     assert "already" in goals.find(explorer, goals.find(explorer, "", condition).address, condition).text
 
 
@@ -105,7 +107,8 @@ def test_a_search_says_what_its_limits_leave_open(monkeypatch: pytest.MonkeyPatc
 
 
 def test_a_report_of_a_lasso_with_own_drawing() -> None:
-    system, properties = chain_replication.chain_replication(wrong=True), chain_replication.PROPERTIES
+    system = chain_replication.chain_replication(wrong=True)
+    properties = chain_replication.PROPERTIES
     found = check(system, properties).counterexample
     text = html_report(system, properties, found, draw=lambda state: {"kind": type(state).__name__})
     assert '"kind":"ClientState"' in text

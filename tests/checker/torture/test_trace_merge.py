@@ -23,7 +23,8 @@ class Server:
     def __init__(self, server: int) -> None:
         self.file = io.BytesIO()
         self.recorder = Recorder(self.file, NAMES)
-        self.records, self.state = 0, CLUSTER.start(server)
+        self.records = 0
+        self.state = CLUSTER.start(server)
         self.clock = self.recorder.started(self.state, 0)
 
     def take(self, input: Input, clock: int = 0) -> None:
@@ -35,7 +36,8 @@ class Server:
         self.state = taken.state
 
     def restart(self, state: ServerState, records: int) -> None:
-        self.state, self.records = state, records
+        self.state = state
+        self.records = records
         self.clock = self.recorder.started(state, records)
 
     @property

@@ -9,7 +9,9 @@ from raftimpl.store.requests import DeleteRange, Put, Txn
 from raftimpl.store.store import Store
 from raftproof.torture.simulated.watches import KeyChange, store_changes, watch_differences
 
-PUT, OTHER, DELETION = KeyChange(2, b"a", b"x"), KeyChange(2, b"b", b"y"), KeyChange(3, b"a", None)
+PUT = KeyChange(2, b"a", b"x")
+OTHER = KeyChange(2, b"b", b"y")
+DELETION = KeyChange(3, b"a", None)
 SEEN = [PUT, OTHER, DELETION]
 
 

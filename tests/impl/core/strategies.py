@@ -83,7 +83,8 @@ def install_snapshots(draw: st.DrawFn, known: Entries = ()) -> m.InstallSnapshot
 
 @st.composite
 def append_entries_responses(draw: st.DrawFn) -> m.AppendEntriesResponse:
-    index, success = draw(st.integers(0, 5)), draw(st.booleans())
+    index = draw(st.integers(0, 5))
+    success = draw(st.booleans())
     if success or index == 0:
         return m.AppendEntriesResponse(draw(TERMS), success, index, read_round=draw(st.integers(0, 2)))
     return m.AppendEntriesResponse(draw(TERMS), False, index, draw(st.integers(1, index)), draw(st.integers(0, 4)))
@@ -118,7 +119,8 @@ MESSAGES = messages()
 def servers(draw: st.DrawFn, id: int | None = None) -> ServerState:
     """A server in any role, with consistent fields."""
     id = draw(st.integers(0, SERVERS - 1)) if id is None else id
-    term, role = draw(TERMS), draw(st.sampled_from(Role))
+    term = draw(TERMS)
+    role = draw(st.sampled_from(Role))
     log = draw(logs(term))
     others = [server for server in range(SERVERS) if server != id]
     common: dict[str, Any] = {
@@ -130,7 +132,8 @@ def servers(draw: st.DrawFn, id: int | None = None) -> ServerState:
         "confirmed_reads": tuple(draw(st.lists(st.builds(ConfirmedRead, st.integers(1, 3), st.just(9)), max_size=1))),
     }
     if role is Role.FOLLOWER:
-        voted_for, leader = draw(st.sampled_from([None, *range(SERVERS)])), draw(st.sampled_from([None, *others]))
+        voted_for = draw(st.sampled_from([None, *range(SERVERS)]))
+        leader = draw(st.sampled_from([None, *others]))
         return ServerState(**common, voted_for=voted_for, leader_id=leader)
     if role is Role.CANDIDATE:
         return ServerState(**common, voted_for=id, votes_granted=frozenset({id}))

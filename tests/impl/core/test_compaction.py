@@ -91,7 +91,8 @@ class Twins:
 
     def take(self, server: int, input: Any, plain_input: Any = None) -> None:
         """Take a step on both, and compare."""
-        before, plain_before = self.compacting[server], self.plain[server]
+        before = self.compacting[server]
+        plain_before = self.plain[server]
         taken = CLUSTER.step(before, input)
         plainly = CLUSTER.step(plain_before, plain_input or input)
         require_invariants(before, taken)
@@ -99,7 +100,8 @@ class Twins:
         assert in_plain_words(taken.state) == in_plain_words(plainly.state)
         assert applied(before, taken) == applied(plain_before, plainly)
         assert rest_of(taken) == rest_of(plainly)
-        sent, plainly_sent = sends(taken), sends(plainly)
+        sent = sends(taken)
+        plainly_sent = sends(plainly)
         assert [to for to, _ in sent] == [to for to, _ in plainly_sent]
         for (_, message), (_, plain) in zip(sent, plainly_sent, strict=True):
             assert_says_the_same(message, plain, plainly.state)
@@ -179,7 +181,8 @@ def assert_says_the_same(message: Any, plain: Any, leader: ServerState) -> None:
     """A leader may begin elsewhere, but says nothing that is not in its log; a refusal may hint at another index."""
     if isinstance(plain, m.AppendEntries):
         append = as_append_entries(message)
-        prev, log = append.prev_log_index, leader.log.entries
+        prev = append.prev_log_index
+        log = leader.log.entries
         assert append.entries == log[prev : prev + len(append.entries)]
         assert append.prev_log_term == (log[prev - 1].term if prev else 0)
         assert append.leader_commit <= leader.commit_index

@@ -198,7 +198,8 @@ def test_an_acknowledgement_of_what_was_never_sent_stops_the_server() -> None:
         s.CLUSTER.step(LEADER, Receive(1, m.AppendEntriesResponse(1, True, 2)))
 
 
-E1, E2 = m.Entry(1, b"w1"), m.Entry(1, b"w2")
+E1 = m.Entry(1, b"w1")
+E2 = m.Entry(1, b"w2")
 LEADER = ServerState(id=0, current_term=1, voted_for=0, role=Role.LEADER, log=Log((E1,)), match_index=(1, 1, 0),
                      next_index=(0, 2, 2), acked_round=(0, 0, 0), commit_index=1)  # fmt: skip
 BROKEN: dict[str, Step] = {

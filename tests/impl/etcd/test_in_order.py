@@ -126,7 +126,8 @@ def test_renewals_are_under_way_at_once_and_a_refusal_ends_the_stream_in_its_pla
     async def scenario(one: Served) -> None:
         for id in LEASES:
             one.backend.apply(LeaseGrant(id, 100))
-        write, together = one.backend.write, asyncio.Barrier(len(LEASES))
+        write = one.backend.write
+        together = asyncio.Barrier(len(LEASES))
 
         async def write_together(request: Write) -> Response:
             assert isinstance(request, LeaseKeepAlive)
@@ -179,7 +180,9 @@ def test_a_connection_has_a_share_of_the_renewals_in_progress(monkeypatch: pytes
     async def scenario(one: Served) -> None:
         for id in LEASES:
             one.backend.apply(LeaseGrant(id, 100))
-        write, in_progress, greatest = one.backend.write, 0, 0
+        write = one.backend.write
+        in_progress = 0
+        greatest = 0
 
         async def slow_write(request: Write) -> Response:
             nonlocal in_progress, greatest

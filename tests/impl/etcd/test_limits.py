@@ -191,7 +191,8 @@ def test_transactions_inside_each_other_are_refused_before_anything_is_done(oper
 @pytest.mark.parametrize("levels", [MAX_NESTED_TXNS + 1, MAX_NESTED_TXNS + 2, 60, 127, 200, 300])
 def test_in_json_they_are_refused_however_many_they_are(levels: int) -> None:
     async def scenario(one: Served) -> None:
-        start, end = '{"success":[{"request_txn":', "}]}"
+        start = '{"success":[{"request_txn":'
+        end = "}]}"
         put = '{"success":[{"request_put":{"key":"YQ=="}}]}'
         status, answer = await one.http("POST", "/v3/kv/txn", start * 48 + put + end * 48)
         assert (status, one.backend.store.revision) == (200, 2)

@@ -115,7 +115,8 @@ def test_streams_share_the_connection() -> None:
 
 def test_either_side_can_reset_a_stream() -> None:
     connection = Connection()
-    first, second = connection.request(), connection.request()
+    first = connection.request()
+    second = connection.request()
     connection.client.reset_stream(first.id, ErrorCodes.CANCEL)
     second.abort(ErrorCode.REFUSED_STREAM)
     connection.exchange()

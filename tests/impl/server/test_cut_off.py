@@ -11,7 +11,8 @@ from tests.system.cluster.processes import MAX_WAIT_S, Running
 def test_an_isolated_server_keeps_its_term(tmp_path: Path) -> None:
     """It only asks whether it would win an election. So it disturbs nobody when it comes back."""
     client, *peers = free_ports(4)
-    url, urls = f"http://127.0.0.1:{client}", [f"http://127.0.0.1:{port}" for port in peers]
+    url = f"http://127.0.0.1:{client}"
+    urls = [f"http://127.0.0.1:{port}" for port in peers]
     initial = ",".join(f"s{number}={url}" for number, url in enumerate(urls, 1))
     options = ("--name", "s1", "--data-dir", str(tmp_path / "s1"), "--listen-peer-urls", urls[0],
                "--listen-client-urls", url, "--initial-cluster", initial, "--election-timeout", "100",

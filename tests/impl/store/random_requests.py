@@ -62,7 +62,8 @@ class RandomRequests:
 
     def revision(self) -> int:
         """Return a readable revision, or one close to it."""
-        oldest, newest = max(0, self.store.compact_revision - 3), self.store.revision + 2
+        oldest = max(0, self.store.compact_revision - 3)
+        newest = self.store.revision + 2
         return self.some(0, 0.5, self.some(self.random.randint(-2, 1), 0.1, self.random.randint(oldest, newest)))
 
     def bound(self) -> int:
@@ -79,8 +80,10 @@ class RandomRequests:
         )  # fmt: skip
 
     def put(self) -> Put:
-        ignore_value, ignore_lease = self.chance(0.1), self.chance(0.1)
-        value, lease = self.random.choice(VALUES), self.lease()
+        ignore_value = self.chance(0.1)
+        ignore_lease = self.chance(0.1)
+        value = self.random.choice(VALUES)
+        lease = self.lease()
         if ignore_value and self.chance(0.9):
             value = b""
         if ignore_lease and self.chance(0.9):
@@ -114,7 +117,8 @@ class RandomRequests:
         return tuple(self.random.choice(makers)() for _ in range(self.random.choice([0, 1, 1, 2, 3])))
 
     def compact(self) -> Compact:
-        oldest, newest = self.store.compact_revision, self.store.revision
+        oldest = self.store.compact_revision
+        newest = self.store.revision
         near = self.random.randint(oldest - 1, newest + 1)
         return Compact(self.some(near, 0.3, self.random.randint(oldest, (oldest + newest) // 2 + 1)))
 

@@ -18,7 +18,9 @@ from raftimpl.store.requests import (
 )
 from tests.impl.store.helpers import answer, ask, store_after
 
-A, B, ALL = Put(b"a"), Put(b"b"), DeleteRange(b"\0", b"\0")
+A = Put(b"a")
+B = Put(b"b")
+ALL = DeleteRange(b"\0", b"\0")
 IS_A = Compare(CompareResult.EQUAL, CompareTarget.VERSION, b"a", 0)
 
 
@@ -42,7 +44,9 @@ def many(count: int) -> tuple[Put, ...]:
     return tuple(Put(b"%d" % number) for number in range(count))
 
 
-TOO_MANY, DUPLICATE, NO_KEY = errors.too_many_operations(), errors.duplicate_key(), errors.empty_key()
+TOO_MANY = errors.too_many_operations()
+DUPLICATE = errors.duplicate_key()
+NO_KEY = errors.empty_key()
 
 CHECKED: dict[str, tuple[Txn, RequestError | None]] = {
     "as many as allowed": (then(*many(128)), None),

@@ -21,7 +21,8 @@ REQUESTS = st.lists(WRITES, max_size=25)
 @settings(max_examples=cases(300, part=4), deadline=None)
 @given(st.lists(st.one_of(WRITES, WRITES, READS), max_size=25))
 def test_every_response_equals_that_of_the_model(requests: list[Write]) -> None:
-    store, model = Store(), Model()
+    store = Store()
+    model = Model()
     for request in requests:
         is_read = isinstance(request, Range)
         assert answer(store.read if is_read else store.apply, request) == answer(model.apply, request)
@@ -42,7 +43,8 @@ def test_every_response_equals_that_of_the_model(requests: list[Write]) -> None:
 @settings(max_examples=cases(100, part=4), deadline=None)
 @given(REQUESTS, st.integers(-1, 20))
 def test_a_compaction_does_not_change_later_revisions(requests: list[Write], revision: int) -> None:
-    store, compacted = store_after(*requests), store_after(*requests)
+    store = store_after(*requests)
+    compacted = store_after(*requests)
     if isinstance(answer(compacted.apply, Compact(revision)), RequestError):
         assert snapshot_of(store) == snapshot_of(compacted)
         return
@@ -93,7 +95,9 @@ def repeat(state: dict[bytes, Any], revision: int, event: Event) -> None:
 @given(REQUESTS, REQUESTS, st.integers(1, 50))
 def test_a_store_equals_its_decoded_snapshot(requests: list[Write], later: list[Write], size: int) -> None:
     store = store_after(*requests)
-    before, hashed, held = store.to_snapshot(), store.hash(), store.size
+    before = store.to_snapshot()
+    hashed = store.hash()
+    held = store.size
     expected = snapshot_of(store)
     for request in later:
         answer(store.apply, request)
@@ -113,7 +117,8 @@ def test_the_hash_up_to_a_revision_equals_that_of_the_store_at_that_time(
     requests: list[Write], later: list[Write]
 ) -> None:
     store = store_after(*requests)
-    revision, hashed = store.revision, store.hash()
+    revision = store.revision
+    hashed = store.hash()
     for request in later:
         if not isinstance(request, Compact):
             answer(store.apply, request)

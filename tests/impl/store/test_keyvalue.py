@@ -21,7 +21,8 @@ OPERATIONS = st.one_of(
 
 @given(st.lists(OPERATIONS, max_size=20))
 def test_results_are_those_of_the_specification(operations: list[keyvalue.Operation]) -> None:
-    store, specified = Store(), keyvalue.EMPTY
+    store = Store()
+    specified = keyvalue.EMPTY
     history = {store.revision: specified}
     for operation in operations:
         revision = store.revision

@@ -46,7 +46,8 @@ NUMBERS: dict[str, tuple[list[tuple[int, int, int]], list[bool]]] = {
 @pytest.mark.parametrize("name", NUMBERS)
 def test_a_batch_is_applied_once(name: str) -> None:
     numbers, repeated = NUMBERS[name]
-    machine, revision = Machine(), 1
+    machine = Machine()
+    revision = 1
     for index, (number, is_repeated) in enumerate(zip(numbers, repeated, strict=True), 1):
         revision += not is_repeated
         answers = () if is_repeated else (PutResponse(revision),)
@@ -102,7 +103,8 @@ def test_a_batch_with_a_range_is_refused() -> None:
 @settings(max_examples=cases(100, part=4), deadline=None)
 @given(COMMANDS, COMMANDS)
 def test_a_machine_equals_its_decoded_snapshot(commands: list[bytes | None], later: list[bytes | None]) -> None:
-    machine, again = machine_after(*commands), machine_after(*commands)
+    machine = machine_after(*commands)
+    again = machine_after(*commands)
     decoded = from_snapshot(machine.to_snapshot())
     assert b"".join(decoded.to_snapshot()) == b"".join(again.to_snapshot())
     for index, command in enumerate(later, len(commands) + 1):

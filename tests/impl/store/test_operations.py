@@ -30,7 +30,9 @@ from raftimpl.store.requests import (
 from raftimpl.store.store import Store
 from tests.impl.store.helpers import all_at, ask, snapshot_of, store_after
 
-A1, A2, B1 = Put(b"a", b"1"), Put(b"a", b"2"), Put(b"b", b"1")
+A1 = Put(b"a", b"1")
+A2 = Put(b"a", b"2")
+B1 = Put(b"b", b"1")
 ALL = DeleteRange(b"\0", b"\0")
 
 ANSWERS: dict[str, tuple[tuple[Write, ...], Write | Range, object]] = {
@@ -240,7 +242,9 @@ SORTED_KEYS = (
 )  # fmt: skip
 """a: created at 2, changed at 6, version 2; b: 3, 10, 3; c: 9, 9, 1; d: 7, 7, 1."""
 
-ASCEND, DESCEND, NONE = SortOrder.ASCEND, SortOrder.DESCEND, SortOrder.NONE
+ASCEND = SortOrder.ASCEND
+DESCEND = SortOrder.DESCEND
+NONE = SortOrder.NONE
 ORDERS: list[tuple[dict[str, object], str, bool]] = [
     ({}, "abcd", False),
     ({"sort_order": DESCEND}, "dcba", False),

@@ -21,8 +21,11 @@ EXAMPLE = snapshot_of(
 )  # fmt: skip
 
 HEADER = SnapshotHeader(FORMAT, 5, -1, ((1, 60, 1),), 2)
-A, B = KeyValue(b"a", 2, 4, 2, b"1", 1), KeyValue(b"b", 3, 3, 1, b"1")
-BASE, PUT, END = Base((A, B)), Changes(((Written(b"c", b"2", 0),),)), End(5)
+A = KeyValue(b"a", 2, 4, 2, b"1", 1)
+B = KeyValue(b"b", 3, 3, 1, b"1")
+BASE = Base((A, B))
+PUT = Changes(((Written(b"c", b"2", 0),),))
+END = End(5)
 
 BROKEN: dict[str, tuple[Iterable[msgspec.Struct], str]] = {
     "nothing": ((), "expected a header"),
@@ -104,7 +107,8 @@ def test_pieces_have_a_limited_size() -> None:
 def test_a_snapshot_does_not_change_with_the_store() -> None:
     """The store has existing and deleted keys, with and without history."""
     store = store_after(Put(b"a"), Put(b"b"), Put(b"c"), Compact(4), Put(b"d"), Put(b"c"), DeleteRange(b"b"))
-    expected, snapshot = snapshot_of(store), store.to_snapshot()
+    expected = snapshot_of(store)
+    snapshot = store.to_snapshot()
     for request in (Put(b"a", b"2"), Put(b"e"), DeleteRange(b"d"), LeaseGrant(1, 60), Compact(10)):
         store.apply(request)
     assert b"".join(snapshot.chunks()) == expected != snapshot_of(store)

@@ -80,7 +80,8 @@ def test_a_read_of_a_compacted_revision_starts_again_unless_it_named_it() -> Non
 @given(st.lists(WRITES, max_size=20))
 def test_skipping_the_ranges_of_transactions_changes_no_state(requests: Sequence[Write]) -> None:
     """Only the server of the client reads the ranges of a transaction."""
-    with_reads, without = Store(), Store()
+    with_reads = Store()
+    without = Store()
     for request in requests:
         apply(with_reads, request)
         apply(without, request, with_reads=False)

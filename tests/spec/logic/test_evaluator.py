@@ -39,7 +39,8 @@ from raftspec.raft import current_term, last_index, log, n
 from raftspec.universe import Entry, cluster
 from tests.conftest import cases
 
-SERVER, NUMBER_OF = Sort("Server"), Sort("Number of", is_number=True)
+SERVER = Sort("Server")
+NUMBER_OF = Sort("Number of", is_number=True)
 SORTS = (SERVER, NUMBER_OF, BOOLEAN)
 
 number = Function("number", (SERVER,), NUMBER_OF, Kind.VOLATILE, "A number.", 0)
@@ -54,8 +55,10 @@ UNIVERSE = Universe({SERVER: range(2), NUMBER_OF: range(3)}, {"fixed": lambda se
 SPECIFICATION = Specification(FUNCTIONS, (), (), (), (), ())
 EVALUATOR = Evaluator(SPECIFICATION, UNIVERSE)
 
-x, y = Variable("x", SERVER), Variable("y", SERVER)
-a, b = Variable("a", NUMBER_OF), Variable("b", NUMBER_OF)
+x = Variable("x", SERVER)
+y = Variable("y", SERVER)
+a = Variable("a", NUMBER_OF)
+b = Variable("b", NUMBER_OF)
 VARIABLES = (x, y, a, b)
 OUTER = {"x": 1, "y": 0, "a": 2, "b": 1}
 
@@ -144,7 +147,8 @@ class Plain:
     """
 
     def __init__(self, state: State, after: State) -> None:
-        self.state, self.after = state, after
+        self.state = state
+        self.after = after
         self.known: dict[Any, Any] = {}
 
     def value(self, expression: Expression, names: Mapping[str, Any]) -> Any:
@@ -254,8 +258,10 @@ def everywhere(function: Function) -> Iterator[tuple[Any, ...]]:
 
 def by_definition(assignment: Assignment, action: Action, state: State, bindings: Mapping[str, Any]) -> dict[Any, Any]:
     """Return f' as the specification's language defines it: for every place, the new value or the old one."""
-    plain, function = Plain(state, EMPTY), assignment.function
-    default, found = UNIVERSE.domain(function.result)[0], {}
+    plain = Plain(state, EMPTY)
+    function = assignment.function
+    default = UNIVERSE.domain(function.result)[0]
+    found = {}
     for place in everywhere(function):
         names = dict(bindings)
         is_here = True
@@ -312,13 +318,15 @@ RAFT_IN_SMALL = Evaluator(RAFT, cluster(2, terms=1, indexes=1))
 
 def test_the_first_guard_that_is_not_true_is_named() -> None:
     state = RAFT_IN_SMALL.initial()
-    timeout, request = RAFT.action("Timeout"), RAFT.action("ClientRequest")
+    timeout = RAFT.action("Timeout")
+    request = RAFT.action("ClientRequest")
     assert RAFT_IN_SMALL.refusal(timeout, state, {"n": 0}) is None
     assert RAFT_IN_SMALL.refusal(request, state, {"n": 0, "e": Entry(1)}) == "it leads"
 
 
 def test_a_value_outside_of_the_universe_is_an_error() -> None:
-    state, timeout = RAFT_IN_SMALL.initial(), RAFT.action("Timeout")
+    state = RAFT_IN_SMALL.initial()
+    timeout = RAFT.action("Timeout")
     state = RAFT_IN_SMALL.after(timeout, state, {"n": 0})
     with pytest.raises(SpecificationError, match=r"Timeout leaves the universe: reached\[2\] := True"):
         RAFT_IN_SMALL.after(timeout, state, {"n": 0})

@@ -30,10 +30,14 @@ from raftspec.logic import (
 )
 from raftspec.proof import RAFT
 
-SERVER, COLOUR = Sort("Server"), Sort("Colour")
-INDEX, TERM = Sort("Index", is_number=True), Sort("Term", is_number=True)
-n, colour = Variable("n", SERVER), Variable("colour", COLOUR)
-i, t = Variable("i", INDEX), Variable("t", TERM)
+SERVER = Sort("Server")
+COLOUR = Sort("Colour")
+INDEX = Sort("Index", is_number=True)
+TERM = Sort("Term", is_number=True)
+n = Variable("n", SERVER)
+colour = Variable("colour", COLOUR)
+i = Variable("i", INDEX)
+t = Variable("t", TERM)
 light = Function("light", (SERVER,), COLOUR, Kind.VOLATILE, "Its colour.")
 length = Function("length", (SERVER,), INDEX, Kind.VOLATILE, "A length.", 0)
 lit = Function("lit", (SERVER, COLOUR), BOOLEAN, Kind.VOLATILE, "It shines so.", False)

@@ -38,7 +38,8 @@ from raftspec.raft import (
 )
 from tests.checker.prove.safety.controls.mutants import MUTANTS
 
-TIMEOUT, RESTART = RAFT.action("Timeout"), RAFT.action("Restart")
+TIMEOUT = RAFT.action("Timeout")
+RESTART = RAFT.action("Restart")
 
 
 def with_guard(formula: object) -> Specification:

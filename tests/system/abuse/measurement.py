@@ -55,7 +55,10 @@ def measure(system: System, scenario: Scenario, rounds: int = ROUNDS) -> AttackR
     Raises ConnectionError if the polite client is refused, or if a server does not serve afterwards.
     """
     ports = [int(member.client.rpartition(":")[2]) for member in system.members]
-    undisturbed, attacked, answers, sent = [], [], Counter[str](), 0
+    undisturbed = []
+    attacked = []
+    answers = Counter[str]()
+    sent = 0
     with PoliteClient(ports[0]) as client:
         fill(client, scenario.keys)
         polite = Observer(client, system.members[0].pid)
@@ -90,7 +93,8 @@ def typical(latencies: Iterable[float]) -> float:
     An unweighted median would hide a server that stops for a minute, because this client has only one request then.
     """
     ordered = sorted(latencies)
-    half, passed = sum(ordered) / 2, 0.0
+    half = sum(ordered) / 2
+    passed = 0.0
     for latency in ordered:
         passed += latency
         if passed >= half:
@@ -135,9 +139,11 @@ class Observer:
         Waiting times of several threads can overlap, so the result is at least the time that the server worked.
         """
         server_before = processor_times(self._server.glob("*/schedstat"))
-        client_before, began = processor_times([THIS_THREAD]), time.monotonic()
+        client_before = processor_times([THIS_THREAD])
+        began = time.monotonic()
         self._client.call(method, request)
-        elapsed, client_after = time.monotonic() - began, processor_times([THIS_THREAD])
+        elapsed = time.monotonic() - began
+        client_after = processor_times([THIS_THREAD])
         server_after = processor_times(self._server.glob("*/schedstat"))
         waited = client_after.waited - client_before.waited + server_after.waited - server_before.waited
         return max(elapsed - waited, server_after.worked - server_before.worked)

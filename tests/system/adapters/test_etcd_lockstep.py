@@ -31,7 +31,9 @@ Answer = dict[str, Any]
 
 def walk(program: Path, seed: int, requests: int, *options: str) -> list[Answer]:
     """Ask an adapter for steps at random, and return its answers, the first of which is to begin."""
-    choices, answers, messages = random.Random(seed), list[Answer](), list[int]()
+    choices = random.Random(seed)
+    answers = list[Answer]()
+    messages = list[int]()
     with subprocess.Popen([program, "lockstep", *options], stdin=PIPE, stdout=PIPE, text=True) as peer:
         assert peer.stdin is not None
         assert peer.stdout is not None
@@ -55,7 +57,8 @@ def test_the_answers_are_those_of_the_protocol(etcd_raft: Path, option: str) -> 
     answers = walk(etcd_raft, 1, 600, *OPTIONS[option])
     assert answers[0]["peer"].startswith("etcd raft v3.6.0")
     assert msgspec.convert(answers[0]["header"], TraceHeader).servers == tuple(SERVERS)
-    events, sent = Counter[str](), set[str | int | None]()
+    events = Counter[str]()
+    sent = set[str | int | None]()
     for answer in answers:
         assert answer.keys() <= {"peer", "header", "steps"}
         for step in msgspec.convert(answer["steps"], list[TraceStep]):

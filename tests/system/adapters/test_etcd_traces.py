@@ -75,7 +75,8 @@ def test_every_line_is_as_etcds_own(etcd_raft: Path) -> None:
 
 def what_happened(trace: bytes) -> set[str]:
     """Name what is in a trace."""
-    found, started = set(), set()
+    found = set()
+    started = set()
     for event in events(trace):
         found |= {event["name"], event["role"], event.get("msg", {}).get("type", "")}
         found |= {change["action"] for change in event.get("prop", {}).get("cc", {}).get("changes", ())}
@@ -128,7 +129,8 @@ def test_a_joint_change_of_learners_only_is_accepted(etcd_raft: Path, tmp_path: 
 @pytest.mark.parametrize("fault", ETCD_FAULTS)
 def test_every_fault_is_found(etcd_raft: Path, tmp_path: Path, fault: str) -> None:
     """A trace in which the fault makes no difference is a trace without it: it is accepted."""
-    features, different = "elections,loss,crashes,batches", 0
+    features = "elections,loss,crashes,batches"
+    different = 0
     for seed in SEEDS:
         honest, trace = (recording(etcd_raft, seed, features, "-fault", name) for name in ("", fault))
         judgement = judge_trace(written(trace, tmp_path), format="etcd")

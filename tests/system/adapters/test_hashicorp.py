@@ -43,7 +43,8 @@ def test_a_recording_is_a_trace(hashicorp_raft: Path, tmp_path: Path) -> None:
     assert header.network == "unordered"
     assert header.source.startswith("github.com/hashicorp/raft v1.7.3")
     sent = set[str | int | None]()
-    events, kinds = Counter[str](), Counter[str]()
+    events = Counter[str]()
+    kinds = Counter[str]()
     for line in lines:
         step = msgspec.json.decode(line, type=TraceStep)
         assert step.message is None or step.message.id in sent

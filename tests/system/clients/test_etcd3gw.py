@@ -71,7 +71,8 @@ def test_watch(client: Any) -> None:
     client.put("w/1", "one")
     client.put("other", "unseen")
     client.delete("w/1")
-    first, second = next(events), next(events)
+    first = next(events)
+    second = next(events)
     cancel()
     assert (first["kv"]["key"], first["kv"]["value"]) == (b"w/1", b"one")
     assert (second["type"], second["kv"]["key"]) == ("DELETE", b"w/1")
@@ -104,6 +105,7 @@ def test_lock(client: Any) -> None:
 
 
 def test_status_and_members(client: Any) -> None:
-    status, members = client.status(), client.members()
+    status = client.status()
+    members = client.members()
     assert status["leader"] in [member["ID"] for member in members]
     assert status["version"] == "3.5.36"

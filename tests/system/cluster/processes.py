@@ -24,7 +24,8 @@ class GatewayError(Exception):
 
     def __init__(self, error: str, code: int) -> None:
         super().__init__(error)
-        self.error, self.code = error, code
+        self.error = error
+        self.code = code
 
 
 class Client(NamedTuple):

@@ -42,7 +42,8 @@ def write_until_killed(cluster: Running, writer: int, acknowledged: Acknowledged
 
 def wait_for_writes(acknowledged: Acknowledged) -> None:
     """Wait until another write is acknowledged."""
-    before, deadline = dict(acknowledged), time.monotonic() + MAX_WAIT_S
+    before = dict(acknowledged)
+    deadline = time.monotonic() + MAX_WAIT_S
     while acknowledged == before:
         assert time.monotonic() < deadline
         time.sleep(0.01)
@@ -72,7 +73,8 @@ def restarts(cluster: Running, log: Path) -> bool:
 
 @pytest.mark.thorough
 def test_kill_a_server_in_a_loop(tmp_path: Path) -> None:
-    random, refused = Random(KILLS), 0
+    random = Random(KILLS)
+    refused = 0
     acknowledged: Acknowledged = {}
     with running(tmp_path, servers=1, options=OPTIONS) as cluster:
         for number in range(KILLS):

@@ -98,10 +98,13 @@ def test_every_option_of_etcd_is_known() -> None:
 
 
 def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tmp_path: Path) -> None:
-    pki, ports = shutil.copytree(certificates, tmp_path / "pki"), free_ports(6)
+    pki = shutil.copytree(certificates, tmp_path / "pki")
+    ports = free_ports(6)
     files = signed(pki, "node", "IP:127.0.0.1,DNS:first")
-    context, metrics = files.load(ssl.PROTOCOL_TLS_CLIENT), f"http://127.0.0.1:{ports[2]}"
-    members, cluster = f"a=https://127.0.0.1:{ports[1]},b=https://127.0.0.1:{ports[4]}", Running([])
+    context = files.load(ssl.PROTOCOL_TLS_CLIENT)
+    metrics = f"http://127.0.0.1:{ports[2]}"
+    members = f"a=https://127.0.0.1:{ports[1]},b=https://127.0.0.1:{ports[4]}"
+    cluster = Running([])
 
     def start(name: str, *own: int) -> None:
         named = dict(zip(("client", "peer", "metrics"), own, strict=True))
@@ -136,7 +139,8 @@ def test_kubeadms_options_probes_and_renewed_certificates(certificates: Path, tm
 
 def test_the_quota_stops_puts_everywhere_until_the_alarm_is_disarmed(tmp_path: Path) -> None:
     with running(tmp_path, 2, ["--quota-backend-bytes", "5000"]) as cluster:
-        one, other = cluster.client(0), cluster.client(1)
+        one = cluster.client(0)
+        other = cluster.client(1)
         one.put("a", "x" * 3000)
         for client, value in ((one, "x" * 3000), (other, "small")):
             with pytest.raises(GatewayError, match="mvcc: database space exceeded"):
@@ -194,7 +198,8 @@ def test_automatic_compaction_keeps_the_retained_history_and_little_more(
     async def scenario() -> None:
         async with nodes(1) as world:
             leader = await world.leader()
-            compactor, store = asyncio.create_task(compact_regularly(leader, retention)), leader.machine.store
+            compactor = asyncio.create_task(compact_regularly(leader, retention))
+            store = leader.machine.store
             for _ in range(55):
                 await asyncio.sleep(1)
                 await leader.write(Put(b"a"))

@@ -115,7 +115,8 @@ def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path)
 def test_a_server_with_lost_state_stops(tmp_path: Path, folder: str) -> None:
     with running(tmp_path) as cluster:
         cluster.client(0).put("name", "x")
-        data, copy = tmp_path / cluster.servers[1].name, tmp_path / "copy"
+        data = tmp_path / cluster.servers[1].name
+        copy = tmp_path / "copy"
         cluster.terminate(1)
         if folder == "older":
             shutil.copytree(data, copy)
@@ -196,7 +197,9 @@ def test_invalid_options_are_named(
 @pytest.mark.thorough
 def test_a_cluster_is_restored_from_a_backup(tmp_path: Path) -> None:
     """Revisions, leases and writes continue as in the backup. A server of the old cluster is refused."""
-    backup, old, new = tmp_path / "backup.db", tmp_path / "old", tmp_path / "new"
+    backup = tmp_path / "backup.db"
+    old = tmp_path / "old"
+    new = tmp_path / "new"
     with running(old) as cluster:
         client = cluster.client(0)
         client.call("lease/grant", {"ID": 7, "TTL": 1000})

@@ -17,7 +17,8 @@ from tests.system.differential.transcripts import Entry
 
 FILE = Path(__file__).with_name("differences.txt")
 DOCUMENT = ROOT / "docs/reference/compatibility.md"
-BEGIN, END = "<!-- differences: begin -->", "<!-- differences: end -->"
+BEGIN = "<!-- differences: begin -->"
+END = "<!-- differences: end -->"
 
 
 class Difference(NamedTuple):

@@ -191,7 +191,8 @@ def program_of(system: str) -> list[str]:
 
 def cluster(system: str, count: int, folder: Path, *options: str) -> contextlib.AbstractContextManager[System]:
     """Start a new cluster of one of SYSTEMS."""
-    program, places = [*program_of(system), *options], names_and_places(count)
+    program = [*program_of(system), *options]
+    places = names_and_places(count)
     peers = {name: peer for name, _, peer in places}
     return started([server_at(place, program, peers, folder) for place in places], folder)
 

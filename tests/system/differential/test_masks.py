@@ -11,7 +11,10 @@ from tests.system.differential.masks import MASKS, Mask, Names, masked
 from tests.system.differential.systems import Member, System
 from tests.system.differential.test_differential import TOPICS, transcript
 
-CLUSTER, FIRST, SECOND, LEASE = 0xFEEDFACECAFEBEEF, 0x1122334455667788, 0x8899AABBCCDDEEFF, 0x694D7A0B1C2D3E4F
+CLUSTER = 0xFEEDFACECAFEBEEF
+FIRST = 0x1122334455667788
+SECOND = 0x8899AABBCCDDEEFF
+LEASE = 0x694D7A0B1C2D3E4F
 
 SYSTEM = System(
     CLUSTER,

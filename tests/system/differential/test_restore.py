@@ -27,7 +27,9 @@ def test_a_restored_store_equals_that_of_etcd(seed: int, tmp_path: Path) -> None
     """The events since the last compaction, the revision and the leases, then the response to a write."""
     store = Store()
     requests = RandomRequests(seed, store)
-    backup, old, new = tmp_path / "backup.db", tmp_path / "old", tmp_path / "new"
+    backup = tmp_path / "backup.db"
+    old = tmp_path / "old"
+    new = tmp_path / "new"
     old.mkdir()
     new.mkdir()
     with running_etcd(old) as etcd:

@@ -52,7 +52,8 @@ def from_now(plane: ControlPlane, path: str) -> str:
 
 def change(plane: ControlPlane) -> None:
     """create, replace, patch, apply, delete; conflicts; watch"""
-    events, path = plane.watch(MAPS, from_now(plane, MAPS)), f"{MAPS}/a"
+    events = plane.watch(MAPS, from_now(plane, MAPS))
+    path = f"{MAPS}/a"
     created = plane.call("POST", MAPS, named("a"))
     assert status(plane, "POST", MAPS, named("a")) == 409
     plane.call("PUT", path, created | {"data": {"x": "1"}})
@@ -70,7 +71,8 @@ def define_resource(plane: ControlPlane) -> None:
     """define and use a custom resource"""
     version = {"name": "v1", "served": True, "storage": True, "schema": {"openAPIV3Schema": {"type": "object"}}}
     spec = {"group": "a.example", "scope": "Cluster", "names": {"plural": "rafts", "kind": "Raft"}}
-    definition, path = named("rafts.a.example", spec=spec | {"versions": [version]}), "/apis/a.example/v1/rafts"
+    definition = named("rafts.a.example", spec=spec | {"versions": [version]})
+    path = "/apis/a.example/v1/rafts"
     plane.call("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", definition)
     plane.wait_for(path)
     plane.call("POST", path, named("a", apiVersion="a.example/v1", kind="Raft"))
@@ -117,7 +119,8 @@ def kill_leader(plane: ControlPlane) -> None:
     leader_id = int(post(plane.members[0].client, "/v3/maintenance/status", {})["leader"])
     [leader] = [member for member in plane.members if member.id == leader_id]
     plane.members.remove(leader)
-    events, numbers = plane.watch(SECRETS, from_now(plane, SECRETS)), count()
+    events = plane.watch(SECRETS, from_now(plane, SECRETS))
+    numbers = count()
 
     def write(position: int) -> str:
         if position == 50:
@@ -184,7 +187,8 @@ def seconds(scenario: Callable[[ControlPlane], None], plane: ControlPlane) -> fl
 def main() -> int:
     print("Building kube-apiserver and etcd. The first time, this takes up to half an hour.", flush=True)
     program = go_program(Path(__file__).parent / "go", "kube-apiserver", "k8s.io/kubernetes/cmd/kube-apiserver")
-    folder, ratios = Path(tempfile.mkdtemp(prefix="kubernetes-")), {}
+    folder = Path(tempfile.mkdtemp(prefix="kubernetes-"))
+    ratios = {}
     with ExitStack() as stack:
         planes = [ControlPlane(program, system, folder / system, stack) for system in systems.SYSTEMS]
         print(f"\n{'':62}{'etcd':>13}{'raftproof':>13}{'ratio':>7}")

@@ -22,7 +22,10 @@ class ControlPlane:
 
     def __init__(self, api_server: Path, system: str, folder: Path, stack: ExitStack) -> None:
         folder.mkdir()
-        self.system, self.folder, self._stack, self._program = system, folder, stack, api_server
+        self.system = system
+        self.folder = folder
+        self._stack = stack
+        self._program = api_server
         cluster = systems.cluster(system, 3, folder, "--experimental-watch-progress-notify-interval=5s")
         self.members = list(stack.enter_context(cluster).members)
         self._token, [self._port] = secrets.token_hex(), systems.free_ports(1)

@@ -21,13 +21,15 @@ class Mistaken(ReferenceAdapter):
 
     def __init__(self, mistake: str) -> None:
         super().__init__()
-        self.mistake, self.runs = mistake, 0
+        self.mistake = mistake
+        self.runs = 0
         self.states: dict[str, Any] = {}
         self.delivered: set[int] = set()
 
     def ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
         if request["do"] == "begin":
-            self.runs, self.delivered = self.runs + 1, set()
+            self.runs = self.runs + 1
+            self.delivered = set()
         response = self.respond(dict(request))
         for step in response.get("steps", ()):
             before = self.states.get(step["server"])
@@ -98,7 +100,8 @@ def test_each_question_has_a_mistake() -> None:
 
 @pytest.mark.parametrize("mistake", FOUND_BY)
 def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
-    judgement, question = check_adapter(Mistaken(mistake)), BY_SCRIPT[FOUND_BY[mistake]]
+    judgement = check_adapter(Mistaken(mistake))
+    question = BY_SCRIPT[FOUND_BY[mistake]]
     assert judgement.rejection is not None, str(judgement)
     assert judgement.rejection.event == question.text, str(judgement)
     assert f"\n    advice: {question.advice}" in str(judgement)

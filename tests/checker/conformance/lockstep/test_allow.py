@@ -48,7 +48,8 @@ def test_a_harmless_difference_is_accepted_after_the_search() -> None:
 
 def skipping_terms(after_runs: int = 0) -> Changed:
     """Return an adapter whose servers only skip terms. After some runs, they also keep a vote that they never gave."""
-    runs, terms = count(1), count(2, 2)
+    runs = count(1)
+    terms = count(2, 2)
     run = 0
 
     def change(request: Mapping[str, Any], ask: Ask) -> Any:

@@ -50,7 +50,8 @@ def test_every_mutant_is_found_or_invisible_or_harmless_or_says_why_it_is_none_o
 @pytest.mark.thorough(but=["half-rounded-down", "compare-index-only", "forget-log"])
 @pytest.mark.parametrize("name", FOUND)
 def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> None:
-    found, plan = FOUND[name], plan_for(FOUND[name])
+    found = FOUND[name]
+    plan = plan_for(FOUND[name])
     outcome = driven(name, plan)
     assert outcome.last is not None
     assert outcome.last.rejection is not None

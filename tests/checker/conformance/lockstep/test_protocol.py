@@ -115,7 +115,8 @@ def test_silence_is_inconclusive(answers: int, awaited: str) -> None:
 
 
 def test_time_without_a_processor_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
-    clock, waited = [0.0], [0.0]
+    clock = [0.0]
+    waited = [0.0]
     monkeypatch.setattr(adapter.time, "monotonic", lambda: clock[0])
     monkeypatch.setattr(adapter, "cpu_wait_seconds", lambda session: waited[0])
 

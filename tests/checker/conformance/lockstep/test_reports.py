@@ -51,7 +51,8 @@ def test_a_rejection_names_the_last_line_of_its_schedule() -> None:
 
 
 def test_endless_messages_end_the_recovery() -> None:
-    ids, state = count(), {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
+    ids = count()
+    state = {"term": 0, "vote": None, "role": "follower", "commit": 0, "last": 0}
 
     def chatter(request: Mapping[str, Any], ask: Ask) -> Any:
         if request["do"] == "begin":

@@ -7,7 +7,8 @@ from typing import Any
 
 from tests.checker.conformance.trace.shown import LEADER, PRE_CANDIDATE, Event, is_sent, key_of
 
-REQUESTS, RESPONSES = ("MsgApp", "MsgHeartbeat", "MsgVote"), ("MsgAppResp", "MsgHeartbeatResp", "MsgVoteResp")
+REQUESTS = ("MsgApp", "MsgHeartbeat", "MsgVote")
+RESPONSES = ("MsgAppResp", "MsgHeartbeatResp", "MsgVoteResp")
 
 
 @dataclass(frozen=True)
@@ -193,7 +194,9 @@ def corruptions(trace: Trace, seed: int) -> Iterator[Corruption]:
 
 def corrupted(trace: Trace, kind: str, place: int, rng: random.Random) -> Corruption | None:
     """The trace with one corruption; None if there is no such at that place."""
-    before, event, after = trace.events[:place], trace.events[place], trace.events[place + 1 :]
+    before = trace.events[:place]
+    event = trace.events[place]
+    after = trace.events[place + 1 :]
     if kind == "dropped":
         return Corruption(kind, place, [*before, *after])
     if kind == "repeated":
@@ -255,7 +258,8 @@ def why_change_is_legal(trace: Trace, old: Event, new: Event, place: int) -> str
 
 def why_drop_is_legal(trace: Trace, place: int) -> str | None:
     event = trace.events[place]
-    name, after = event["name"], trace.following(place, event["nid"])
+    name = event["name"]
+    after = trace.following(place, event["nid"])
     if name == "Ready":
         return "no action of Raft belongs to it"
     if is_request(event) and not trace.arrives(place):
@@ -292,7 +296,8 @@ def why_repetition_is_legal(trace: Trace, place: int) -> str | None:
 
 
 def why_swap_is_legal(trace: Trace, place: int) -> str | None:
-    one, other = trace.events[place], trace.events[place + 1]
+    one = trace.events[place]
+    other = trace.events[place + 1]
     if one["nid"] != other["nid"]:
         return "what different servers do at the same time has no order, unless one receives what the other sends"
     if known(one) == known(other) and any(event["name"] == "Ready" for event in (one, other)):

@@ -143,7 +143,8 @@ def what_was_relied_on_survives_a_crash(cluster: Cluster, seen: Seen, event: Eve
 
 def terms_change_with_an_event_that_says_so(cluster: Cluster, seen: Seen, event: Event) -> None:
     """Section 5.1: terms rise. raft.go, reset: they change only as a server becomes candidate or follower."""
-    name, term = event["name"], event["state"]["term"]
+    name = event["name"]
+    term = event["state"]["term"]
     if name == "BecomeCandidate":
         require(term == seen.term + 1, f"from {seen.term} to {term}")
     elif name == "BecomeFollower" and term > seen.term:
@@ -157,7 +158,8 @@ def a_vote_is_kept_for_its_term(_: Cluster, seen: Seen, event: Event) -> None:
 
     Whoever votes says so at once, if it does.
     """
-    name, vote = event["name"], event["state"]["vote"]
+    name = event["name"]
+    vote = event["state"]["vote"]
     if name == "BecomeCandidate":
         require(vote == seen.name, vote)
     elif name == "BecomeFollower" and event["state"]["term"] > seen.term:
@@ -179,7 +181,8 @@ def roles_change_with_an_event_that_says_so(_: Cluster, seen: Seen, event: Event
 
 def log_and_commit_index_change_for_a_reason(cluster: Cluster, seen: Seen, event: Event) -> None:
     """Section 5.3: followers append and commit what their leader sends; leaders append what is proposed."""
-    name, found = event["name"], (event["log"], event["state"]["commit"])
+    name = event["name"]
+    found = (event["log"], event["state"]["commit"])
     possible = [(seen.log, seen.commit)]
     if boots(seen, event):
         count = event["log"]
@@ -259,7 +262,8 @@ def a_vote_is_asked_for_and_free(_: Cluster, seen: Seen, event: Event) -> None:
     """Section 5.2 and 5.4.1: once a term, and for a log that is as up to date as the voter's."""
     if not is_sent(event, "MsgVoteResp"):
         return
-    message, asked = event["msg"], seen.received or {}
+    message = event["msg"]
+    asked = seen.received or {}
     if message["to"] == seen.name:
         require(seen.role == CANDIDATE and seen.vote == seen.name and not message["reject"], "it votes for itself")
         return
@@ -293,7 +297,8 @@ def entries_are_those_of_the_leader(_: Cluster, seen: Seen, event: Event) -> Non
     if is_sent(event, "MsgApp"):
         message = event["msg"]
         require(seen.role == LEADER, f"it is {seen.role}")
-        index, before = message["index"], message["logTerm"]
+        index = message["index"]
+        before = message["logTerm"]
         require(has_entry(seen.terms, index, before) and (index or not before), "the entry before is not in its log")
         require(message["entries"] >= 0, "it has fewer than no entries")
         require(message["index"] + message["entries"] <= seen.log, f"its log ends at {seen.log}")
@@ -335,7 +340,8 @@ def an_acknowledgement_says_what_the_log_has(cluster: Cluster, seen: Seen, event
     """
     if not is_sent(event, "MsgAppResp"):
         return
-    message, asked = event["msg"], seen.received or {}
+    message = event["msg"]
+    asked = seen.received or {}
     if message["to"] == seen.name:
         require(seen.role == LEADER, f"it is {seen.role}")
         require(0 <= message["index"] <= event["log"], f"its log ends at {event['log']}")

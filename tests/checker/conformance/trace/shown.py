@@ -5,7 +5,9 @@ from typing import Any
 
 Event = dict[str, Any]
 
-LEADER, CANDIDATE, FOLLOWER = "StateLeader", "StateCandidate", "StateFollower"
+LEADER = "StateLeader"
+CANDIDATE = "StateCandidate"
+FOLLOWER = "StateFollower"
 PRE_CANDIDATE = "StatePreCandidate"
 NOBODY = "0"
 
@@ -66,7 +68,8 @@ class Cluster:
 
     def after(self, seen: Seen, message: Event | None) -> tuple[list[int], int]:
         """Log and commit index of a follower that has handled a message of entries: section 5.3, Figure 2."""
-        terms, commit = seen.terms, seen.commit
+        terms = seen.terms
+        commit = seen.commit
         if message is None or message["type"] not in ENTRIES or message["term"] != seen.term or seen.role == LEADER:
             return terms, commit
         if message["type"] == "MsgHeartbeat":
@@ -109,7 +112,8 @@ def voters_after(voters: frozenset[str], change: Event) -> frozenset[str]:
 
 def watch(cluster: Cluster, seen: Seen, event: Event) -> None:
     """Take note of an event."""
-    name, state = event["name"], event["state"]
+    name = event["name"]
+    state = event["state"]
     seen.confs = [(frozenset(event["conf"][0]), frozenset(event["conf"][1]))]
     if boots(seen, event):
         watch_boot(cluster, seen, event)
@@ -121,7 +125,10 @@ def watch(cluster: Cluster, seen: Seen, event: Event) -> None:
             seen.terms = terms
     if name.startswith("Become"):
         watch_role(cluster, seen, event)
-    seen.term, seen.vote, seen.commit, seen.role = state["term"], state["vote"], state["commit"], event["role"]
+    seen.term = state["term"]
+    seen.vote = state["vote"]
+    seen.commit = state["commit"]
+    seen.role = event["role"]
     if name in ("Replicate", "ChangeConf"):
         seen.proposed.append(event)
     if name == "ApplyConfChange":

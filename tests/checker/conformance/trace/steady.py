@@ -15,7 +15,8 @@ from typing import Any
 from tests.checker.conformance.trace.shown import CANDIDATE, FOLLOWER, LEADER, NOBODY
 
 NAMES = ["1", "2", "3"]
-HEARTBEAT_EVERY, ELECTION_EVERY = 4, 500
+HEARTBEAT_EVERY = 4
+ELECTION_EVERY = 500
 """In rounds."""
 
 
@@ -23,7 +24,9 @@ class Server:
     """What a server's events show."""
 
     def __init__(self, name: str) -> None:
-        self.name, self.role, self.vote = name, FOLLOWER, NOBODY
+        self.name = name
+        self.role = FOLLOWER
+        self.vote = NOBODY
         self.term = self.commit = self.log = self.last_term = 0
         self.conf: list[str] = []
 
@@ -77,11 +80,9 @@ def beginning(server: Server) -> Iterator[str]:
 
 def election(candidate: Server, others: list[Server]) -> Iterator[str]:
     """All vote for the candidate."""
-    candidate.role, candidate.term, candidate.vote = (
-        CANDIDATE,
-        max(s.term for s in [candidate, *others]) + 1,
-        (candidate.name),
-    )
+    candidate.role = CANDIDATE
+    candidate.term = max(s.term for s in [candidate, *others]) + 1
+    candidate.vote = candidate.name
     yield candidate.event("BecomeCandidate")
     own = candidate.message("MsgVoteResp", candidate)
     asks = [candidate.message("MsgVote", o, index=candidate.log, logTerm=candidate.last_term) for o in others]
@@ -91,7 +92,9 @@ def election(candidate: Server, others: list[Server]) -> Iterator[str]:
     votes = []
     for other, ask in zip(others, asks, strict=True):
         yield says("Receive", other, ask)
-        other.role, other.term, other.vote = FOLLOWER, candidate.term, NOBODY
+        other.role = FOLLOWER
+        other.term = candidate.term
+        other.vote = NOBODY
         yield other.event("BecomeFollower")
         votes.append(other.message("MsgVoteResp", candidate))
         yield says("Send", other, votes[-1])
@@ -105,8 +108,10 @@ def election(candidate: Server, others: list[Server]) -> Iterator[str]:
 def replication(leader: Server, followers: list[Server]) -> Iterator[str]:
     """An entry is proposed, appended by all, and committed by the leader."""
     yield leader.event("Replicate")
-    before, before_term = leader.log, leader.last_term
-    leader.log, leader.last_term = leader.log + 1, leader.term
+    before = leader.log
+    before_term = leader.last_term
+    leader.log = leader.log + 1
+    leader.last_term = leader.term
     answers = [leader.message("MsgAppResp", leader, index=leader.log)]
     yield says("Send", leader, answers[0])
     for follower in followers:
@@ -114,7 +119,9 @@ def replication(leader: Server, followers: list[Server]) -> Iterator[str]:
         append = leader.message("MsgApp", follower, **fields)
         yield says("Send", leader, append, prop={"match": before, "next": leader.log})
         yield says("Receive", follower, append)
-        follower.log, follower.last_term, follower.commit = leader.log, leader.term, leader.commit
+        follower.log = leader.log
+        follower.last_term = leader.term
+        follower.commit = leader.commit
         answers.append(follower.message("MsgAppResp", leader, index=follower.log))
         yield says("Send", follower, answers[-1])
     for known, answer in enumerate(answers):

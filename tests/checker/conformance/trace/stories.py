@@ -57,7 +57,8 @@ def log(keep: int, *entries: Record) -> Record:
     return {"keep": keep, "entries": list(entries)}
 
 
-FIRST, SECOND = entry(1, "first"), entry(1, "second")
+FIRST = entry(1, "first")
+SECOND = entry(1, "second")
 STARTED = [step(name, "start", state(0, None, "follower", 0, 0)) for name in NAMES]
 
 ELECTION = [
@@ -160,7 +161,8 @@ MEMBERSHIP = [
 """A learner becomes a voter; its acknowledgement alone did not count. Then comes the next change."""
 
 JOINT = {"voters": ["a", "b", "d"], "outgoing": ABC}
-ENTER, LEAVE = entry(1, "enter", configuration=JOINT), entry(1, "leave", configuration={"voters": ["a", "b", "d"]})
+ENTER = entry(1, "enter", configuration=JOINT)
+LEAVE = entry(1, "leave", configuration={"voters": ["a", "b", "d"]})
 JOINT_CONSENSUS = [
     step("d", "start", state(0, None, "follower", 0, 0)),
     *COMMITMENT,

@@ -13,7 +13,8 @@ from raftproof.model import Network
 from raftproof.refinement.log import Log
 from tests.checker.conformance.trace import steady
 
-SHORT, LONG = 1_000, 3_000
+SHORT = 1_000
+LONG = 3_000
 
 
 class OfFew(DuplicatingNetwork):
@@ -45,7 +46,8 @@ def test_logs_are_put_into_words_only_for_a_rejection(monkeypatch: pytest.Monkey
     def fail(log: Log) -> str:
         raise AssertionError(f"a log up to {log.last} is put into words")
 
-    judge, lines = EtcdTraceValidator(), Lines("generated", io.BytesIO())
+    judge = EtcdTraceValidator()
+    lines = Lines("generated", io.BytesIO())
     monkeypatch.setattr(Log, "__str__", fail)
     for text in islice(steady.lines(), 2_000):
         assert judge.line(lines, text) is None

@@ -119,7 +119,8 @@ def test_a_cover_has_everything_and_nothing_needless(sets: list[frozenset[int]])
 def test_the_parts_of_a_condition_are_told_apart() -> None:
     """Both servers refuse on the same line: one has given its vote, the other has the longer log."""
     request = Receive(1, RequestVote(1, 0, 0))
-    voted, ahead = ServerState(0, 1, voted_for=0), ServerState(0, 1, log=Log((Entry(1),)))
+    voted = ServerState(0, 1, voted_for=0)
+    ahead = ServerState(0, 1, log=Log((Entry(1),)))
     answers = [branches_of(lambda now=server: execute(CLUSTER, now, request)) for server in (voted, ahead)]  # type: ignore[misc]
     assert answers[0][0] == (voted, ())
     assert answers[1][0] == (ahead, ())

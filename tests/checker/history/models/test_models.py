@@ -55,7 +55,9 @@ def told(operation: Operation, result: spec.Result) -> Any:
 def test_etcd_means_what_the_specification_and_the_implementation_mean(
     operations: list[Operation], data: st.DataObject
 ) -> None:
-    model, store, replicated = Etcd(), spec.EMPTY, ReplicatedStore()
+    model = Etcd()
+    store = spec.EMPTY
+    replicated = ReplicatedStore()
     state: Any = model.initial()
     for operation in operations:
         wanted = request_of(operation).success[0]

@@ -25,7 +25,8 @@ SEEDS = st.integers(0, 2**32)
 
 
 def request(model: str, random: Random, unique: Iterator[int], keys: int) -> tuple[str, Any]:
-    small, read = random.randrange(3), ("read", None)
+    small = random.randrange(3)
+    read = ("read", None)
     write = "append" if model == "list-append" else "w"
     steps = [
         random.choice([("r", key, None), (write, key, next(unique) if model in TRANSACTIONS else small)])
@@ -71,7 +72,9 @@ def execute(model: str, store: Any, function: str, value: Any) -> Any:  # noqa: 
 
 def simulated(model: str, random: Random, size: int, faults: float, keys: int = 2) -> Iterator[ClientEvent]:
     """Yield a history of a store that sometimes works on an old copy, loses a write, or reports a wrong outcome."""
-    copies, unique, pending = [EMPTY.get(model, {})], count(1), {}
+    copies = [EMPTY.get(model, {})]
+    unique = count(1)
+    pending = {}
     while size or pending:
         process = random.randrange(4)
         if process not in pending and size:
@@ -122,7 +125,8 @@ def can_commit(level: str, left: list[ClientCall], done: list[ClientCall], store
 
     for call in left:
         for seen in range(0 if "snapshot" in level else len(done), len(done) + 1):
-            store, concurrent = dict(stores[seen]), done[seen:]
+            store = dict(stores[seen])
+            concurrent = done[seen:]
             if any(must_see(call, other) for other in left + concurrent) or not agrees("", store, call):
                 continue
             if not any(written(call) & written(other) for other in concurrent):
@@ -166,7 +170,9 @@ def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
 def test_orders_of_writes_that_need_backtracking(level: str) -> None:
     """Each transaction reads from an earlier one and writes blindly. All are concurrent, so their order is hidden."""
     for seed in range(cases(1500)):
-        random, writes, events = Random(seed), [], []
+        random = Random(seed)
+        writes = []
+        events = []
         for process in random.sample(range(7), 7):
             reads = [("r", *write) for write in random.sample(writes, min(1, len(writes)))]
             writes += (own := [(key, process) for key in random.sample(range(4), 2)])

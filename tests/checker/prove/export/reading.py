@@ -84,7 +84,9 @@ def leaf(node: tree_sitter.Node) -> Tree:
 
 
 def infix(node: tree_sitter.Node) -> Tree:
-    word, left, right = INFIX[field(node, "symbol").type], field(node, "lhs"), structure(field(node, "rhs"))
+    word = INFIX[field(node, "symbol").type]
+    left = field(node, "lhs")
+    right = structure(field(node, "rhs"))
     if word in ORDERS and left.type == "bound_infix_op" and INFIX[field(left, "symbol").type] in ORDERS:
         chain = structure(left)  # a < b < c
         last = chain[-1] if chain[0] == "and" else chain
@@ -162,7 +164,8 @@ class Meant:
         return str(constant.value).upper() if self.tla else str(constant.value).lower()
 
     def apply(self, apply: Apply) -> Tree:
-        function, operands = apply.function, tuple(map(self.tree, apply.operands))
+        function = apply.function
+        operands = tuple(map(self.tree, apply.operands))
         name: Tree = ("prime", function.name) if apply.is_after else function.name
         if self.tla and is_set(function):
             return ("in", ("tuple", *operands) if len(operands) > 1 else operands[0], name)

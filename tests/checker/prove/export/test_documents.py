@@ -126,7 +126,8 @@ def test_the_module_is_plain_ascii_and_narrow() -> None:
 
 
 def test_the_configuration_names_what_there_is() -> None:
-    module, config = tla_module(RAFT), tla_config(RAFT)
+    module = tla_module(RAFT)
+    config = tla_config(RAFT)
     for name in re.findall(r"^    (\w+)", config, flags=re.MULTILINE):
         assert re.search(rf"^(    )?{name}( ==|,?$)", module, flags=re.MULTILINE), name
     for proposition in [*RAFT.safety, *RAFT.invariants, *RAFT.steps]:

@@ -17,7 +17,9 @@ from tests.checker.prove.export.strategies import expressions
 TLA = TlaNotation()
 
 i, j, k = (Variable(name, INDEX) for name in "ijk")
-a, b, c = leader[n], candidate[n], leader[p]
+a = leader[n]
+b = candidate[n]
+c = leader[p]
 
 WRITTEN = [
     (implies(all_of(a, b), any_of(c, a)), "leader[n] ∧ candidate[n] ⇒ leader[p] ∨ leader[n]"),

@@ -261,7 +261,8 @@ def test_what_z3_does_not_know_is_inconclusive() -> None:
 def smallest_by_trying(election: str, commit: str) -> int | None:
     """Return the smallest cluster that has quorums which must overlap and do not, by trying all sets."""
     for servers in range(1, TRIED + 1):
-        elections, commits = by_python(election, servers), by_python(commit, servers)
+        elections = by_python(election, servers)
+        commits = by_python(commit, servers)
         assert elections is not None
         assert commits is not None
         pairs = {(elections, elections), (elections, commits)}

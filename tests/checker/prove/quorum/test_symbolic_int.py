@@ -66,7 +66,8 @@ def test_signs(left: int) -> None:
 def test_rounding_down_is_right_for_every_number() -> None:
     """Not only for those that were tried: the quotient is the one number with a remainder between 0 and the divisor."""
     for divisor in (-7, -1, 1, 2, 7):
-        quotient, remainder = (SymbolicInt(a) // divisor).term, (SymbolicInt(a) % divisor).term
+        quotient = (SymbolicInt(a) // divisor).term
+        remainder = (SymbolicInt(a) % divisor).term
         sign = 1 if divisor > 0 else -1
         between = z3.And(sign * remainder >= 0, sign * remainder < abs(divisor))
         solver = z3.Solver()

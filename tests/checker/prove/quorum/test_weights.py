@@ -87,7 +87,8 @@ def test_one_rule_or_two() -> None:
 @given(st.lists(st.integers(0, 6), min_size=1, max_size=6).filter(any), st.integers(-2, 20), st.integers(-2, 20))
 def test_all_sets_the_obvious_way(weights: list[int], first: int, second: int) -> None:
     result = check_weights(weights, election_rule=f"n - n + {first}", commit_rule=f"n - n + {second}")
-    elections, commits = heavy(weights, first), heavy(weights, second)
+    elections = heavy(weights, first)
+    commits = heavy(weights, second)
     disjoint = any(not a & b for a in elections for b in [*elections, *commits])
     assert (result.verdict == "refuted") == disjoint
     assert (result.verdict == "vacuous") == (not disjoint and not (elections and commits))

@@ -77,7 +77,8 @@ def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.Monk
     """Z3 must not say that what is false is true: neither as it proves the real specification nor in another way."""
     rlimit = SHORT_RLIMIT if THOROUGH else 100_000  # most proofs take less
     monkeypatch.setattr("raftproof.prove.safety.portfolio.MEDIUM_RLIMIT", rlimit)
-    portfolio, known = portfolio_with(mutant.specification.axioms), load_certificate()
+    portfolio = portfolio_with(mutant.specification.axioms)
+    known = load_certificate()
     for obligation in not_preserved(mutant):
         stored = known.get(obligation.key)
         assert stored is None or portfolio.replay(obligation, stored) is None
@@ -87,7 +88,8 @@ def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.Monk
 @pytest.mark.parametrize("mutant", HARMLESS, ids=name_of)
 def test_a_harmless_mutant_is_proved(mutant: Mutant) -> None:
     """A proof that refuses what is right would refuse for the wrong reasons."""
-    portfolio, known = portfolio_with(RAFT.axioms), load_certificate()
+    portfolio = portfolio_with(RAFT.axioms)
+    known = load_certificate()
     for obligation in obligations(mutant.specification):
         if obligation.part_of == mutant.action:
             assert portfolio.replay(obligation, known[obligation.key]) or portfolio.search(obligation, MEDIUM_RLIMIT)

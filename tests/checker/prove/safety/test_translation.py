@@ -20,7 +20,9 @@ from raftspec.universe import cluster
 from tests.checker.prove.safety.controls.walks import Walker
 from tests.conftest import cases
 
-SERVERS, NUMBERS, MESSAGES = 3, 4, 2
+SERVERS = 3
+NUMBERS = 4
+MESSAGES = 2
 CONFIGURATIONS = ALL, FEWER
 EVALUATOR = Evaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS))
 ELEMENTS: Mapping[Sort, list[Value]] = {

@@ -50,7 +50,8 @@ def test_a_watch_tells_what_happens_from_its_creation_on() -> None:
         await one.put(b"b", b"another key")
         await one.put(b"a", b"1", lease=0)
         await one.call("KV/DeleteRange", rpc.DeleteRangeRequest(key=b"a"))
-        first, second = await next_of(call), await next_of(call)
+        first = await next_of(call)
+        second = await next_of(call)
         assert told(first) == [("put", b"a", b"1", 4)]
         assert (first.events[0].kv.create_revision, first.events[0].kv.version) == (2, 2)
         assert not first.events[0].HasField("prev_kv")
@@ -384,7 +385,8 @@ def test_a_leader_that_never_was_is_not_lost(monkeypatch: pytest.MonkeyPatch) ->
         call = await one.watch(Create(key=b"a"), metadata=HAS_LEADER)
         assert (await next_of(call)).created
         await asyncio.sleep(0.5)
-        one.backend.leader, one.backend.leader_changes = MEMBER.id, 1
+        one.backend.leader = MEMBER.id
+        one.backend.leader_changes = 1
         one.backend.apply(put(b"a"))
         assert len((await next_of(call)).events) == 1
 

@@ -321,7 +321,8 @@ def test_header_blocks_are_decoded_as_they_were_encoded(
     blocks: list[tuple[list[tuple[bytes, bytes]], bool, int | None]],
 ) -> None:
     """The encoder of an independent library, with its table, its Huffman code, and changes of the table's size."""
-    encoder, decoder = Encoder(), HeaderDecoder()
+    encoder = Encoder()
+    decoder = HeaderDecoder()
     for headers, huffman, size in blocks:
         if size is not None:
             encoder.header_table_size = size

@@ -81,7 +81,8 @@ def test_a_server_is_left_descriptors_of_its_own() -> None:
 
 def test_when_the_system_has_no_descriptor_the_server_waits_for_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listener, "ACCEPT_PAUSE_S", 0.01)
-    accept, failing = socket.socket.accept, [1, 2, 3]
+    accept = socket.socket.accept
+    failing = [1, 2, 3]
 
     def accept_later(self: socket.socket) -> Any:
         if failing and failing.pop():
@@ -103,7 +104,8 @@ LIMITED = 'ulimit -Sn 64; ulimit -Hn 200; exec "$@"'
 
 def test_a_flood_of_connections_leaves_a_real_server_alive(tmp_path: Path) -> None:
     client, peer = free_ports(2)
-    url, peers = f"http://127.0.0.1:{client}", f"http://127.0.0.1:{peer}"
+    url = f"http://127.0.0.1:{client}"
+    peers = f"http://127.0.0.1:{peer}"
     arguments = ["serve", "--name=a", f"--data-dir={tmp_path / 'a'}", f"--listen-client-urls={url}",
                  f"--advertise-client-urls={url}", f"--listen-peer-urls={peers}",
                  f"--initial-advertise-peer-urls={peers}", f"--initial-cluster=a={peers}"]  # fmt: skip

@@ -22,7 +22,8 @@ from tests.impl.etcd.api_server import Served, eventually, run
 from tests.impl.etcd.watch.test_service import streams
 from tests.impl.etcd.wire.test_client_port import GET, call, code_of, frames, post, request, talk
 
-EVENTS, EVENT_BYTES = 300, 100_000
+EVENTS = 300
+EVENT_BYTES = 100_000
 
 
 def test_a_connection_is_good_for_more_than_its_window(monkeypatch: pytest.MonkeyPatch) -> None:

@@ -55,7 +55,8 @@ class Server:
         return HttpResponse(200, self.body)
 
     def connect(self) -> tuple[Any, HttpConnection]:
-        client, connection = Client(), HttpConnection(self.answer, self.open, self.shared)
+        client = Client()
+        connection = HttpConnection(self.answer, self.open, self.shared)
         connection.connection_made(client)  # type: ignore[arg-type]
         return client, connection
 

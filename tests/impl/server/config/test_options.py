@@ -45,7 +45,8 @@ def test_peer_urls_do_not_change_the_cluster_id() -> None:
 
 
 def test_different_tokens_give_different_clusters() -> None:
-    one, other = configured(initial_cluster_token="a"), configured(initial_cluster_token="b")
+    one = configured(initial_cluster_token="a")
+    other = configured(initial_cluster_token="b")
     assert one.members.cluster_id != other.members.cluster_id
     assert one.me.id != other.me.id
 

@@ -47,7 +47,8 @@ def holders(world: Nodes, index: int) -> set[int]:
 @in_virtual_time
 async def test_a_write_is_acknowledged_when_a_majority_has_stored_it() -> None:
     async with nodes() as world:
-        leader, follower = await world.leader(), await world.follower()
+        leader = await world.leader()
+        follower = await world.follower()
         (third,) = set(world.up) - {leader.state.id, follower.state.id}
         world.isolate(third)
         for node in (leader, follower):
@@ -62,11 +63,13 @@ async def test_a_write_is_acknowledged_when_a_majority_has_stored_it() -> None:
 @in_virtual_time
 async def test_serializable_reads_are_answered_from_the_local_store() -> None:
     async with nodes() as world:
-        behind, leader = await world.follower(), await world.leader()
+        behind = await world.follower()
+        leader = await world.leader()
         await behind.write(Put(KEY, b"old"))
         world.isolate(behind.state.id)
         await leader.write(Put(KEY, b"new"))
-        api, began = KV(backend(world, behind.state.id)), asyncio.get_running_loop().time()
+        api = KV(backend(world, behind.state.id))
+        began = asyncio.get_running_loop().time()
         linearizable = asyncio.create_task(api.range(rpc.RangeRequest(key=KEY)))
         local = await api.range(rpc.RangeRequest(key=KEY, serializable=True))
         assert (local.kvs[0].value, local.header.revision) == (b"old", 2)
@@ -121,7 +124,8 @@ async def test_documents_under_different_keys_are_independent() -> None:
 @in_virtual_time
 async def test_a_duplicated_forwarded_request_is_applied_once() -> None:
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         carry = world.network.send
 
         def twice(sender: int, to: int, message: object, clock: int) -> None:
@@ -205,7 +209,8 @@ async def test_all_servers_skip_invalid_batches() -> None:
 @in_virtual_time
 async def test_a_leader_that_would_overwrite_committed_entries_is_refused() -> None:
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         await follower.write(Put(KEY, b"kept"))
         follower.receive(leader.state.id, AppendEntries(99, 0, 0, (Entry(99),)))
         await asyncio.sleep(1)
@@ -220,7 +225,8 @@ async def test_a_leader_that_would_overwrite_committed_entries_is_refused() -> N
 @in_virtual_time
 async def test_a_second_leader_of_the_same_term_causes_an_election() -> None:
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         term = leader.state.current_term
         leader.receive(follower.state.id, AppendEntries(term, 0, 0))
         while leader.state.role is Role.LEADER and leader.state.current_term == term:
@@ -232,7 +238,8 @@ async def test_a_second_leader_of_the_same_term_causes_an_election() -> None:
 @in_virtual_time
 async def test_a_contradiction_stops_a_server_under_test() -> None:
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         await follower.write(Put(KEY, b"kept"))
         follower.stops_at_contradictions = True
         follower.receive(leader.state.id, AppendEntries(99, 0, 0, (Entry(99),)))
@@ -243,7 +250,8 @@ async def test_a_contradiction_stops_a_server_under_test() -> None:
 @in_virtual_time
 async def test_every_server_returns_the_lease_time_of_the_leader() -> None:
     async with nodes() as world:
-        leader, follower = await world.leader(), await world.follower()
+        leader = await world.leader()
+        follower = await world.follower()
         await leader.write(LeaseGrant(id=7, ttl=10))
         await asyncio.sleep(4)
         server = follower.state.id
@@ -258,7 +266,8 @@ async def test_every_server_returns_the_lease_time_of_the_leader() -> None:
 @in_virtual_time
 async def test_without_a_leader_the_time_of_a_lease_is_unknown() -> None:
     async with nodes() as world:
-        leader, follower = await world.leader(), await world.follower()
+        leader = await world.leader()
+        follower = await world.follower()
         await leader.write(LeaseGrant(id=7, ttl=100))
         isolate_all(world)
         await asyncio.sleep(5)
@@ -288,7 +297,8 @@ async def test_many_renewals_of_one_stream_share_few_entries() -> None:
 async def test_a_server_exceeds_batch_numbers_forged_in_its_name() -> None:
     """Otherwise all writes of its clients would be treated as repeated."""
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         await follower.write(Put(KEY))
         forged = encode_batch(Batch(follower.state.id, 2**32, 2**60, (Put(b"forged"),)))
         leader.enqueue(ClientRequest(forged))
@@ -302,7 +312,8 @@ async def test_a_server_exceeds_batch_numbers_forged_in_its_name() -> None:
 @in_virtual_time
 async def test_a_request_forwarded_for_another_server_is_refused() -> None:
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         [other] = set(world.up) - {follower.state.id, leader.state.id}
         for command, reason in (
             (encode_batch(Batch(other, 1, 9, (Put(KEY),))), "in the name of server"),
@@ -317,7 +328,8 @@ async def test_a_request_forwarded_for_another_server_is_refused() -> None:
 @in_virtual_time
 async def test_messages_wait_while_the_input_queue_is_full() -> None:
     async with nodes(limits=Limits(input_bytes=1_000)) as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         request = ForwardedRequest(1, bytes(600))
         leader.receive(follower.state.id, request)
         assert leader.has_capacity

@@ -133,7 +133,8 @@ async def test_a_crashed_leader_is_replaced_sooner_than_a_silent_one() -> None:
 async def test_a_pending_write_is_applied_once_when_the_leader_crashes() -> None:
     for seed in range(10):
         async with nodes(seed=seed) as world:
-            follower, leader = await world.follower(), await world.leader()
+            follower = await world.follower()
+            leader = await world.leader()
             await follower.write(Put(KEY))
             writing = asyncio.create_task(follower.write(Put(KEY)))
             await asyncio.sleep(world.random.uniform(0, 0.01))
@@ -177,7 +178,8 @@ async def test_an_isolated_leader_confirms_no_read() -> None:
 @in_virtual_time
 async def test_a_slow_follower_gets_a_snapshot() -> None:
     async with nodes(limits=Limits(snapshot_entries=20, catch_up_entries=2)) as world:
-        behind, leader = await world.follower(), await world.leader()
+        behind = await world.follower()
+        leader = await world.leader()
         world.isolate(behind.state.id)
         for number in range(100):
             await leader.write(Put(b"%d" % (number % 7), b"%d" % number))
@@ -278,7 +280,8 @@ async def test_a_deposed_leader_does_not_end_a_renewed_lease() -> None:
 async def test_a_renewal_applied_after_the_leaders_deadline_counts() -> None:
     """The renewal is in the log before the deadline, but applied later, because the network is slow."""
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         await leader.write(LeaseGrant(id=7, ttl=3))
         await leader.write(Put(KEY, b"x", lease=7))
         world.network.conditions.min_delay_s = world.network.conditions.max_delay_s = 0.3
@@ -308,7 +311,8 @@ async def test_a_lease_granted_again_expires_again() -> None:
 @in_virtual_time
 async def test_a_lease_granted_again_has_its_full_time() -> None:
     async with nodes() as world:
-        follower, leader = await world.follower(), await world.leader()
+        follower = await world.follower()
+        leader = await world.leader()
         await leader.write(LeaseGrant(id=7, ttl=3))
         world.network.conditions.min_delay_s = world.network.conditions.max_delay_s = 0.3
         await asyncio.sleep(leader.lessor.remaining(7) - 0.4)
@@ -320,7 +324,8 @@ async def test_a_lease_granted_again_has_its_full_time() -> None:
 
 
 def test_ending_a_lease_is_retried_until_it_succeeds() -> None:
-    now, store = 0.0, Store()
+    now = 0.0
+    store = Store()
     lessor = Lessor(lambda: now)
     lessor.on_role_change(store, is_leader=True)
     lessor.on_applied(store.apply(LeaseGrant(id=7, ttl=3)))
@@ -342,7 +347,8 @@ def test_ending_a_lease_is_retried_until_it_succeeds() -> None:
 
 
 def test_deadlines_are_removed_with_their_leases() -> None:
-    now, store = 0.0, Store()
+    now = 0.0
+    store = Store()
     lessor = Lessor(lambda: now)
     lessor.on_role_change(store, is_leader=True)
     for id in range(1, 20_000):
@@ -520,7 +526,8 @@ async def test_a_delayed_follower_reads_heartbeats_before_it_starts_an_election(
 @in_virtual_time
 async def test_many_missing_entries_are_sent_in_pieces() -> None:
     async with nodes() as world:
-        behind, leader = await world.follower(), await world.leader()
+        behind = await world.follower()
+        leader = await world.leader()
         largest = 0
         carry = world.network.send
 

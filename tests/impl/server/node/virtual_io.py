@@ -138,7 +138,8 @@ class VirtualNetwork:
         As with TCP, the end of a connection arrives after its last message.
         """
         self._nodes.pop(server, None)
-        loop, longest = asyncio.get_running_loop(), self.conditions.max_delay_s
+        loop = asyncio.get_running_loop()
+        longest = self.conditions.max_delay_s
         for other in self._nodes:
             loop.call_later(self.random.uniform(longest, 2 * longest), self._report_disconnect, server, other)
 
@@ -150,7 +151,8 @@ class VirtualNetwork:
         """Deliver a message after a random delay; it may be lost, duplicated or reordered."""
         if self._is_cut(sender, to) or self.random.random() < self.conditions.loss:
             return
-        encoded, loop = ENCODER.encode(ClockedMessage(clock, message)), asyncio.get_running_loop()
+        encoded = ENCODER.encode(ClockedMessage(clock, message))
+        loop = asyncio.get_running_loop()
         copies = 1 + (self.random.random() < self.conditions.duplication)
         for _ in range(copies):
             delay = self.random.uniform(self.conditions.min_delay_s, self.conditions.max_delay_s)
@@ -187,7 +189,8 @@ class VirtualTransport:
     """The network access of one server."""
 
     def __init__(self, network: VirtualNetwork, server: int) -> None:
-        self._network, self._server = network, server
+        self._network = network
+        self._server = server
 
     def send(self, to: int, message: Message, clock: int) -> None:
         self._network.send(self._server, to, message, clock)

@@ -105,7 +105,9 @@ def epochs_of(path: Path) -> tuple[int, ...]:
 
 def test_new_and_old_folders_are_detected_by_their_epochs(tmp_path: Path) -> None:
     """The current folder is accepted however often it was opened."""
-    mine, other, copy = tmp_path / "mine", tmp_path / "other", tmp_path / "copy"
+    mine = tmp_path / "mine"
+    other = tmp_path / "other"
+    copy = tmp_path / "copy"
     assert accepted(mine, epochs_of(other))
     shutil.copytree(other, copy)
     assert accepted(mine, epochs_of(other))
@@ -158,7 +160,8 @@ def test_the_oldest_epochs_are_removed() -> None:
 
 def test_an_old_copy_of_the_log_is_refused(tmp_path: Path) -> None:
     """The other files are up to date."""
-    data, copy = tmp_path / "data", tmp_path / "copy"
+    data = tmp_path / "data"
+    copy = tmp_path / "copy"
     for number in range(1, 3):
         folder = opened(data)
         folder.append(entry(number))
@@ -278,7 +281,8 @@ def test_a_huge_sparse_file_is_refused(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", ["epochs", "peers", "wal", "snapshots"])
 def test_missing_files(tmp_path: Path, name: str) -> None:
-    data, kept = tmp_path / "data", tmp_path / "kept"
+    data = tmp_path / "data"
+    kept = tmp_path / "kept"
     opened(data).close()
     (data / name).rename(kept)
     with pytest.raises(
@@ -355,7 +359,8 @@ def test_errors_name_the_file_and_say_what_to_do(number: int, text: str) -> None
 def test_a_full_disk(tmp_path: Path) -> None:
     """After an error, nothing more is written. With free space again, all synced records are recovered."""
     with mounted(tmp_path, "size=300k"):
-        folder, synced = opened(tmp_path / "data"), 0
+        folder = opened(tmp_path / "data")
+        synced = 0
 
         async def fill() -> None:
             nonlocal synced
@@ -389,7 +394,8 @@ class mounted:  # noqa: N801
     """A context with a file system in memory at a path."""
 
     def __init__(self, path: Path, options: str) -> None:
-        self._path, self._options = path, options
+        self._path = path
+        self._options = options
 
     def __enter__(self) -> None:
         if mount(self._path, 0, self._options):
@@ -407,7 +413,8 @@ def mount(path: Path, flags: int, options: str) -> int:
 
 
 def remounted(path: Path, options: str) -> None:
-    read_only, remount = 1, 32
+    read_only = 1
+    remount = 32
     flags = remount | (read_only if options == "ro" else 0)
     assert mount(path, flags, "" if options == "ro" else options) == 0
 
@@ -599,7 +606,8 @@ def test_discarding_removes_only_earlier_snapshots(tmp_path: Path) -> None:
 
 def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(folder: Folder) -> None:
     """A slow follower may still be receiving it."""
-    old, new = snapshot_of(folder, 1, b"x" * (2 << 20)), snapshot_of(folder, 2, b"new")
+    old = snapshot_of(folder, 1, b"x" * (2 << 20))
+    new = snapshot_of(folder, 2, b"new")
     chunks = folder.read_snapshot(old)
     size = len(next(chunks))
     cut(folder, 2, new)

@@ -92,7 +92,10 @@ def damage_and_open(path: Path, promised: int, expected: Expected, random: Rando
 
 @pytest.mark.thorough
 def test_kill_in_a_loop(tmp_path: Path) -> None:
-    random, expected, refused, promised = Random(KILLS), Expected(), 0, 0
+    random = Random(KILLS)
+    expected = Expected()
+    refused = 0
+    promised = 0
     for _ in range(KILLS):
         promised = run_and_kill(tmp_path, random)
         if random.random() < 0.7:

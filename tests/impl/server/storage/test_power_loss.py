@@ -88,7 +88,8 @@ class Life:
             expected = b"state machine %d" % snapshot.last_included_index
             assert b"".join(folder.read_snapshot(snapshot.content)) == expected
         if not is_glimpse:
-            self.writes, self.incarnation = self.writes[: folder.records], folder.incarnation
+            self.writes = self.writes[: folder.records]
+            self.incarnation = folder.incarnation
             self.synced = folder.records
 
 
@@ -144,7 +145,8 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
 def test_error_in_every_system_call(part: int, number: int) -> None:
     """The error is reported, nothing more is written, and no fsynced data is lost."""
     for fail_at in range(1 + part, count_of_calls() + 1, 4):
-        life, system = Life(), MemoryFileSystem()
+        life = Life()
+        system = MemoryFileSystem()
         system.fail_at = {fail_at: number}
         with contextlib.suppress(DiskError):
             asyncio.run(life.live(system))
@@ -166,7 +168,8 @@ def check_after_power_loss(life: Life, system: MemoryFileSystem) -> None:
 def test_crash_after_crash(seed: int) -> None:
     """Crashes and power failures, also while the folder is opened and repaired."""
     random = Random(seed)
-    life, system = Life(seed), MemoryFileSystem()
+    life = Life(seed)
+    system = MemoryFileSystem()
     for _ in range(8):
         crashed(life, random.randrange(1, 160), system)
         system = system.killed() if random.random() < 0.5 else system.unplugged(random)

@@ -16,7 +16,8 @@ from raftimpl.server.storage.wal import Identity, Replay, WriteAheadLog, create_
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.server.storage.writes import folded, next_write, some_writes
 
-FOLDER, SYNCED = Path("/wal"), Path("/synced")
+FOLDER = Path("/wal")
+SYNCED = Path("/synced")
 IDENTITY = Identity(7, 1)
 
 randoms = st.integers(0, 1 << 32).map(Random)
@@ -62,7 +63,8 @@ def write_all(system: MemoryFileSystem, random: Random, writes: list[Persist], s
 @given(randoms, st.integers(0, 40), st.integers(100, 3000))
 def test_all_writes_are_recovered(random: Random, count: int, segment_bytes: int) -> None:
     """For all kinds of writes, in any batches and segments, with discarded segments."""
-    writes, system = some_writes(random, count), empty_log()
+    writes = some_writes(random, count)
+    system = empty_log()
     synced = write_all(system, random, writes, segment_bytes)
     log = opened(system.killed(), segment_bytes)
     assert synced <= log.records <= count
@@ -72,7 +74,8 @@ def test_all_writes_are_recovered(random: Random, count: int, segment_bytes: int
 
 @given(randoms, st.integers(0, 30))
 def test_writes_continue_after_a_restart(random: Random, count: int) -> None:
-    writes, system = some_writes(random, count), empty_log()
+    writes = some_writes(random, count)
+    system = empty_log()
     for _ in range(3):
         more = random.randrange(1 + count)
         done = opened(system).records
@@ -87,7 +90,8 @@ def test_damage_is_refused_or_was_never_synced(random: Random, count: int, data:
     """After flipped bits and truncated or missing files, all fsynced writes are recovered, or the error names the
     damage.
     """
-    writes, system = some_writes(random, count), empty_log()
+    writes = some_writes(random, count)
+    system = empty_log()
     synced = write_all(system, random, writes)
     system = system.killed()
     damage_something(system, data)
@@ -128,7 +132,8 @@ def damage_something(system: MemoryFileSystem, data: st.DataObject) -> None:
 
 def test_every_bit_of_a_small_log() -> None:
     """Every flipped bit in fsynced data is detected."""
-    system, writes = empty_log(), some_writes(Random(3), 3)
+    system = empty_log()
+    writes = some_writes(Random(3), 3)
     log = opened(system)
     for write in writes:
         log.append(write)
@@ -150,7 +155,8 @@ def test_every_bit_of_a_small_log() -> None:
 
 def test_every_length_of_a_small_log() -> None:
     """A fsynced batch must not be truncated, another one may be, anywhere."""
-    system, writes = empty_log(), some_writes(Random(5), 6, snapshots=False)
+    system = empty_log()
+    writes = some_writes(Random(5), 6, snapshots=False)
     log = opened(system)
     for write in writes[:3]:
         log.append(write)
@@ -182,7 +188,9 @@ def test_damage_before_a_later_batch_is_refused_with_an_old_synced_position() ->
     system = empty_log()
     old_position = system.content("/synced")
     log = opened(system)
-    random, state, offsets = Random(1), folded([]), []
+    random = Random(1)
+    state = folded([])
+    offsets = []
     for size in (2, 1):
         for _ in range(size):
             write = next_write(random, state, snapshots=False)
@@ -243,7 +251,8 @@ def test_missing_and_damaged_files_are_refused(change, reason: str) -> None:  # 
 
 
 def test_a_segment_of_another_server_is_refused() -> None:
-    system, other = three_segments(), three_segments(Identity(7, 2))
+    system = three_segments()
+    other = three_segments(Identity(7, 2))
     system.put("/wal/0003.wal", other.content("/wal/0003.wal"))
     with pytest.raises(DiskError, match=r"/wal/0003.wal is damaged at offset 0: .* identity is .*member=2"):
         opened(system.killed())
@@ -273,7 +282,8 @@ def test_the_error_for_a_segment_after_the_synced_position(size: int | None, rea
 
 
 def test_an_old_synced_position_is_refused() -> None:
-    system, other = three_segments(), three_segments(command=b"y")
+    system = three_segments()
+    other = three_segments(command=b"y")
     system.put("/synced", other.content("/synced"))
     with pytest.raises(DiskError, match=r"the file `synced` .* does not match /wal/0003.wal"):
         opened(system.killed())
@@ -320,19 +330,22 @@ def test_a_write_that_leaves_a_gap_is_refused(write: Persist) -> None:
 @given(randoms, st.integers(0, 30))
 def test_replay_equals_applying_each_write(random: Random, count: int) -> None:
     """Also, the hard state equals the state without its entries."""
-    replay, writes = Replay(opened(empty_log()).hard), some_writes(random, count)
+    replay = Replay(opened(empty_log()).hard)
+    writes = some_writes(random, count)
     for write in writes:
         replay.apply(write)
         if random.random() < 0.2:
             replay.state()
-    state, hard = folded(writes), replay.hard
+    state = folded(writes)
+    hard = replay.hard
     assert replay.state() == state
     assert (hard.current_term, hard.voted_for) == (state.current_term, state.voted_for)
     assert (hard.snapshot, hard.last_index) == (state.log.snapshot, state.log.last_index)
 
 
 def test_neither_disk_usage_nor_recovery_grows_with_history() -> None:
-    system, index = empty_log(), 0
+    system = empty_log()
+    index = 0
     log = opened(system, 2000)
     for _ in range(300):
         for _ in range(10):

@@ -17,7 +17,8 @@ def folded(writes: Iterable[Persist]) -> DurableState:
 
 def next_write(random: Random, state: DurableState, snapshots: bool = True) -> Persist:
     """Return a random write that may follow a state."""
-    log, term = state.log, state.current_term + (random.random() < 0.2)
+    log = state.log
+    term = state.current_term + (random.random() < 0.2)
     vote = random.choice([None, 0, 1, 2])
     kind = random.choice(["append", "append", "append", "replace", "vote"] + ["compact", "install"] * snapshots)
     new = tuple(
@@ -38,7 +39,8 @@ def next_write(random: Random, state: DurableState, snapshots: bool = True) -> P
 
 def some_writes(random: Random, count: int, snapshots: bool = True) -> list[Persist]:
     """Return consecutive random writes, starting with an empty disk."""
-    state, writes = DurableState(), []
+    state = DurableState()
+    writes = []
     for _ in range(count):
         writes.append(next_write(random, state, snapshots))
         state = persisted(state, writes[-1])

@@ -38,7 +38,8 @@ def write_number(number: int, state: DurableState) -> Persist:
 
 async def write_until_killed(path: Path) -> None:
     folder = opened(path)
-    state, random = folder.durable, Random(folder.incarnation)
+    state = folder.durable
+    random = Random(folder.incarnation)
     print(folder.records, flush=True)
     while True:
         for _ in range(random.randrange(1, 8)):

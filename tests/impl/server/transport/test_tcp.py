@@ -77,7 +77,9 @@ class Peer:
     address: tuple[str, int]
 
     def __init__(self, dialer: Dialer, transport: TcpTransport, storage: Storage) -> None:
-        self.dialer, self.transport, self.storage = dialer, transport, storage
+        self.dialer = dialer
+        self.transport = transport
+        self.storage = storage
         self.received: asyncio.Queue[tuple[int, Message, int]] = asyncio.Queue()
         self.has_capacity = True
         self.distrusted_by: dict[int, str] = {}
@@ -120,7 +122,8 @@ async def pair(
     peers = []
     for server, cluster in ((0, CLUSTER), (1, cluster_of_second)):
         storage = Storage()
-        urls, dialling = (f"http://c{server}:1",), tls.client_context(files[server])
+        urls = (f"http://c{server}:1",)
+        dialling = tls.client_context(files[server])
         dialer = Dialer(Members(cluster, server, 2, members), storage.publish_epochs, urls, dialling)
         own = files[server]
         transport = TcpTransport(dialer, storage, own.context() if own else None)

@@ -78,7 +78,8 @@ def test_the_error_for_an_unreadable_file_contains_its_name(folder: Path, monkey
 
 
 def test_an_expired_certificate_causes_a_warning(folder: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    cert, key = str(folder / "old.crt"), str(folder / "old.key")
+    cert = str(folder / "old.crt")
+    key = str(folder / "old.key")
     tls_options = ["--cert-file", cert, "--key-file", key, "--listen-client-urls", "https://127.0.0.1:1"]
     assert main(["serve", *tls_options, "--data-dir", "/proc/x"]) == 2
     warning, error = map(json.loads, capfd.readouterr().err.splitlines())
@@ -90,6 +91,7 @@ def test_an_expired_certificate_causes_a_warning(folder: Path, capfd: pytest.Cap
 
 def configured(folder: Path, name: str) -> ServerConfiguration:
     """Return the configuration of a server with this peer certificate."""
-    cert, key = str(folder / f"{name}.crt"), str(folder / f"{name}.key")
+    cert = str(folder / f"{name}.crt")
+    key = str(folder / f"{name}.key")
     given = {"peer-cert-file": cert, "peer-key-file": key, "listen-peer-urls": "https://127.0.0.1:1"}
     return configuration_of(options_of(given, "the options"))

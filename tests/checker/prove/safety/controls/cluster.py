@@ -152,7 +152,8 @@ class Cluster(Execution):
 
     def first_conflict(self, n: int, m: int) -> int:
         """Return the first index where a log differs from a message, else the one after its end."""
-        last, length = self.number(append_last, m), self.number(last_index, n)
+        last = self.number(append_last, m)
+        length = self.number(last_index, n)
         term = self.evaluator.universe.constants[term_of.name]
         for index in range(self.number(append_prev, m) + 1, last + 1):
             if index > length or term(self.now(log, n, index)) != term(self.now(append_entry, m, index)):

@@ -50,7 +50,8 @@ def shortened(run: Execution, is_kept: Callable[[Execution], bool]) -> Execution
         except (GuardError, SpecificationError):
             shorter = None
         if shorter is not None and is_kept(shorter):
-            run, position = shorter, len(shorter.steps)
+            run = shorter
+            position = len(shorter.steps)
         position -= 1
     return run
 

@@ -151,7 +151,8 @@ def checked(condition: Compiled) -> Stage:
 
 def equated(variable: Variable, evaluator: Evaluator, value_of: Compiled) -> Stage:
     """Return a stage that binds a parameter to the value of an expression, if in its domain."""
-    name, domain = variable.name, evaluator.universe.domain(variable.sort)
+    name = variable.name
+    domain = evaluator.universe.domain(variable.sort)
 
     def stage(state: State, bindings: Bindings) -> Iterator[Bindings]:
         value = value_of(Scope(state, EMPTY, bindings))

@@ -710,7 +710,8 @@ def voters(*sets: Iterable[int]) -> tuple[VoterSets, ...]:
     return tuple(VoterSets(frozenset(servers)) for servers in sets)
 
 
-FEWER, MORE = voters((0, 1, 2), (0, 1), (0,), (1, 2)), voters((0,), (0, 1), (0, 1, 2))
+FEWER = voters((0, 1, 2), (0, 1), (0,), (1, 2))
+MORE = voters((0,), (0, 1), (0, 1, 2))
 
 SCRIPTS: Mapping[str, Script] = {
     "time-out-while-leading": Script(time_out_while_leading),

@@ -95,13 +95,15 @@ class Walker:
 
 def is_taken(run: Execution, step: ActionStep) -> bool:
     """Take a step unless it changes nothing or leaves the universe; return whether it was taken."""
-    before, state = run.before, run.state
+    before = run.before
+    state = run.state
     try:
         run.take(step)
     except SpecificationError:
         return False
     if run.state == state:
-        run.before, run.state = before, state
+        run.before = before
+        run.state = state
         run.steps.pop()
         return False
     return True
