@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 import raftproof
+from tests.conftest import ROOT
 from tests.structure.test_source_rules import PACKAGES, paths
 
 WITH_EXAMPLES = [
@@ -30,3 +31,4 @@ def test_a_public_function_documents_its_parameters_and_has_an_example(name: str
     text = function.__doc__ or ""
     assert [each for each in inspect.signature(function).parameters if f"{each}:" not in text] == []
     assert ">>> " in text
+    assert f"`raftproof.{name}`" in (ROOT / "docs/reference/python.md").read_text(encoding="utf-8")
