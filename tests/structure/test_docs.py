@@ -39,6 +39,11 @@ def test_every_claim_points_to_what_exists(row: list[str]) -> None:
         assert f"def {function}(" in (ROOT / path).read_text(encoding="utf-8") or not function, reference
 
 
+def test_every_checked_property_has_a_claim() -> None:
+    listed = {name.strip() for _, _, checked, _, _ in ROWS for name in checked.split(",")}
+    assert {checked.name for checked in SAFETY} - listed == set()
+
+
 def resolves(dotted: str) -> bool:
     parts = dotted.split(".")
     for length in range(len(parts), 0, -1):

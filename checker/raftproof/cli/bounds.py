@@ -5,6 +5,7 @@ commands need not repeat them. Each has the name, the type and the default of a 
 """
 
 from collections.abc import Callable, Collection, Mapping
+from contextlib import suppress
 from dataclasses import Field, fields
 from inspect import Parameter, Signature, signature
 from typing import Annotated, Any
@@ -12,6 +13,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.cli.options import CLUSTER, EVENTS, FEATURES, NETWORK, one_of
+from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
 
@@ -85,7 +87,13 @@ def parse_bounds(bound_options: Mapping[str, Any], **more: Any) -> Bounds:
 
 
 def parse_network(name: str) -> Network:
-    return Network(one_of("network", name, [network.value for network in Network]))
+    """Return the network of a name. Raises UsageError."""
+    names = [network.value for network in Network]
+    if name not in names:
+        # By its letters, the old name "ordered" is closest to "unordered", which is its opposite.
+        with suppress(ValueError):
+            raise UsageError(f"unknown network {name!r}: did you mean {Network(name.lower()).value!r}?")
+    return Network(one_of("network", name, names))
 
 
 def has_bounds(context: typer.Context) -> bool:

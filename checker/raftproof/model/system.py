@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
 from raftproof.errors import ModelError
+from raftproof.model.discarded_steps import refuse_discarded_steps
 from raftproof.model.process import Process, Step, Value
 
 
@@ -212,6 +213,7 @@ class System:
             for method in ("initial", "inputs", "step"):
                 if not hasattr(process, method):
                     raise ModelError(f"process {pid} ({type(process).__name__}) has no method {method}")
+            refuse_discarded_steps(process)
         if isinstance(self.scenario, type):
             raise ModelError(f"the scenario is a class: expected an object, such as {self.scenario.__name__}()")
         if self.scenario is not None and self.scenario.initial is None:

@@ -94,3 +94,9 @@ def test_a_property_may_have_any_case_and_hyphens(name: str, capsys: Capture) ->
     assert main([*BROKEN, "--mode", "reference", "--property", name]) == 1
     assert "✗ Election Safety" in capsys.readouterr().out
     assert run(["check", "--list", "--property", name], capsys) == run(["check", "--list"], capsys)
+
+
+@pytest.mark.parametrize(("old", "new"), [("ordered", "fifo"), ("any", "duplicating"), ("at-most-once", "unordered")])
+def test_an_old_name_of_a_network_gets_its_new_one(old: str, new: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["check", "--network", old]) == 2
+    assert capsys.readouterr().err == f"raftproof: unknown network {old!r}: did you mean {new!r}?\n"
