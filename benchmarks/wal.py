@@ -18,7 +18,7 @@ from rich.console import Console
 from rich.table import Table
 
 from raftimpl.core.types import Entry, Persist
-from raftimpl.server.storage.data_dir import Folder, Members
+from raftimpl.server.storage.data_dir import DataDir, Members
 from raftimpl.store.requests import Member
 
 COMMAND = b"x" * 200
@@ -28,9 +28,9 @@ SIZES = (1_000, 10_000, 100_000)
 """How many records the folders have that are opened."""
 
 
-def opened(path: Path) -> Folder:
+def opened(path: Path) -> DataDir:
     """Open a folder, or create it."""
-    return Folder.create_or_open(path, Members(1, 0, 1, (Member(0, 1, "alone", ()),)))
+    return DataDir.create_or_open(path, Members(1, 0, 1, (Member(0, 1, "alone", ()),)))
 
 
 def milliseconds_of_sync(path: Path, seconds: float) -> float:

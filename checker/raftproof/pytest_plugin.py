@@ -34,7 +34,7 @@ class Judge:
 
         Args:
             source: A file, or the events themselves.
-            allow_inconclusive: Whether the test goes on after an inconclusive answer.
+            allow_inconclusive: Whether the test continues after an inconclusive answer.
             **options: Those of `raftproof.judge_history`.
 
         Returns:
@@ -50,7 +50,7 @@ class Judge:
 
         Args:
             file: The trace.
-            allow_inconclusive: Whether the test goes on after an inconclusive answer.
+            allow_inconclusive: Whether the test continues after an inconclusive answer.
             **options: Those of `raftproof.judge_trace`.
 
         Returns:

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from raftimpl.core.types import Entry, Persist, Snapshot
 from raftimpl.server.errors import DiskError
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftimpl.server.storage.files import Files
 from raftimpl.server.storage.snapshots import Snapshots
 from raftproof.torture.simulated.file_system import MemoryFileSystem
@@ -14,7 +14,7 @@ from tests.support.fuzzing import fuzz
 PATH = Path("/data")
 
 
-def opened(system: MemoryFileSystem) -> Folder:
+def opened(system: MemoryFileSystem) -> DataDir:
     return folders.opened(PATH, system=system)
 
 

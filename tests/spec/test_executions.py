@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof.prove.safety.executions import ActionStep, Execution, GuardError, usual_operation
+from raftproof.prove.safety.executions import ActionStep, GuardError, SpecExecution, usual_operation
 from raftproof.prove.safety.finite import state_propositions
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import Evaluator
@@ -174,15 +174,15 @@ def test_counterexamples(name: str) -> None:
     position = first_broken(run, RAFT.invariants)
     assert position is not None
     assert run.steps[position - 1].action == mutant.action
-    found = broken(Execution(run.evaluator, run.initial, run.steps[:position]), RAFT.invariants)
+    found = broken(SpecExecution(run.evaluator, run.initial, run.steps[:position]), RAFT.invariants)
     assert set(mutant.breaks) <= set(found), found
 
     evaluator = in_universe(RAFT, SCRIPTS[name], [VoterSets(*one) for one in mutant.configurations])
     if refusal is None:
-        assert broken(Execution(evaluator, run.initial, run.steps), PROPOSITIONS) == []
+        assert broken(SpecExecution(evaluator, run.initial, run.steps), PROPOSITIONS) == []
     else:
         with pytest.raises(GuardError) as refused:
-            Execution(evaluator, run.initial, run.steps)
+            SpecExecution(evaluator, run.initial, run.steps)
         assert (refused.value.step.action, refused.value.guard) == refusal
 
 
@@ -272,7 +272,7 @@ WALKER = walker(RAFT, servers=3, guided=0.95)
 def test_whatever_happens_after_a_random_execution_keeps_the_invariants(
     seed: int, length: int, data: st.DataObject
 ) -> None:
-    run = Execution(WALKER.evaluator, WALKER.evaluator.initial())
+    run = SpecExecution(WALKER.evaluator, WALKER.evaluator.initial())
     for walked in WALKER.walk(Random(seed), length):
         run = walked
     enabled = Enabled(WALKER.evaluator)

@@ -14,8 +14,11 @@ from raftproof.model.networks import NETWORKS
 MAX_CACHED = 20_000
 """Number of cached results at which a long behaviour clears its caches."""
 
+MAX_CACHED_INPUT_GROUPS = 200
+"""The same for `InputKinds`. It is lower because each entry holds all inputs of a process state."""
 
-class Taken(NamedTuple):
+
+class TakenEvent(NamedTuple):
     """An executed event: its move, the process's state before, and whether anything may have changed.
 
     A move with an error changed nothing: there is no state after it.
@@ -35,7 +38,7 @@ class Execution:
         self.network = NETWORKS[semantics.system.network](contents)
         self._may_lose = may_lose(semantics.system)
 
-    def take(self, event: Event) -> Taken | None:
+    def take(self, event: Event) -> TakenEvent | None:
         """Take an event; return None if it is not possible."""
         pid = event.pid
         before = self.processes[pid]
@@ -44,15 +47,15 @@ class Execution:
         if move is None:
             return None
         if move.error is not None:
-            return Taken(move, before, changed=False)
-        changed = envelope is not None and self.network.drop(envelope)
+            return TakenEvent(move, before, changed=False)
+        changed = envelope is not None and self.network.consume(envelope)
         if move.step is not None and move.step.state != before:
             self.processes = (*self.processes[:pid], move.step.state, *self.processes[pid + 1 :])
             changed = True
         if self.network.send(move.envelopes) or move.ghost != self.ghost:
             changed = True
         self.ghost = move.ghost
-        return Taken(move, before, changed)
+        return TakenEvent(move, before, changed)
 
     def _move(self, event: Event, before: Value) -> Move | None:
         """Return the move of an event, None if it is not possible. A loss is a move without a step."""
@@ -65,8 +68,8 @@ class Execution:
             return None
         return Move(event, None, self.ghost) if lost else self.semantics.move(pid, before, input, self.ghost)
 
-    def judged(self) -> GlobalState:
-        """Return the state as properties see it, without the network."""
+    def without_network(self) -> GlobalState:
+        """Return the state as properties see it. They never read the network, and copying it is slow."""
         return GlobalState(self.processes, frozenset(), self.ghost)
 
     def state(self) -> GlobalState:
@@ -85,31 +88,34 @@ class InputKinds:
         self._grouped: dict[tuple[int, Value], dict[Value, list[Value]]] = {}
         self._next_position: dict[Value, int] = {}
 
-    def of(self, pid: int, local: Value) -> dict[Value, list[Value]]:
+    def by_kind(self, pid: int, local: Value) -> dict[Value, list[Value]]:
         """Return the inputs of a process in a state by kind, in the process's own order."""
         if (pid, local) not in self._grouped:
-            if len(self._grouped) > MAX_CACHED // 100:
+            if len(self._grouped) > MAX_CACHED_INPUT_GROUPS:
                 self._grouped.clear()
-            by_kind: dict[Value, list[Value]] = {}
+            groups: dict[Value, list[Value]] = {}
             for input in self._semantics.inputs(pid, local):
-                by_kind.setdefault(kind_of(input), []).append(input)
-            self._grouped[pid, local] = by_kind
+                groups.setdefault(kind_of(input), []).append(input)
+            self._grouped[pid, local] = groups
         return self._grouped[pid, local]
 
     def next(self, kind: Value, inputs: list[Value]) -> Value:
         """Return the input of a kind that follows the last one taken."""
         return inputs[self._next_position.get(kind, 0) % len(inputs)]
 
-    def taken(self, taken: Taken) -> None:
+    def record(self, taken: TakenEvent) -> None:
         """Record an event, if it is an input."""
         pid, input, _ = taken.move.event
         if taken.move.event.envelope is None:
             kind = kind_of(input)
-            self._next_position[kind] = self.of(pid, taken.before)[kind].index(input) + 1
+            self._next_position[kind] = self.by_kind(pid, taken.before)[kind].index(input) + 1
 
 
 def kind_of(input: Value) -> Value:
-    """Return the kind of an input: its type, the first item of a tuple, or a string itself."""
+    """Return the kind of an input: its type, the first item of a tuple, or a string itself.
+
+    For example, `("put", 3)` has the kind `"put"`. Simulation and shrinking use kinds to choose inputs.
+    """
     if type(input) is tuple and input:
         return kind_of(input[0])
     return input if isinstance(input, str) else type(input)

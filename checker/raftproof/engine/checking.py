@@ -282,11 +282,11 @@ def _has_transition(semantics: Semantics) -> bool:
 
 
 def _unused(engine: Engine, mode: Mode) -> tuple[Unused, ...]:
-    usage = Usage(engine.semantics, engine.answers().inputs, engine.judged_steps)
+    usage = Usage(engine.semantics, engine.answers().inputs, engine.evaluated_steps)
     return usage.unused(skips_deliveries=mode == "covering")
 
 
 def _explored_steps(engine: Engine) -> list[tuple[Value, Value]]:
     """Return the steps that the scenario has allowed, without the permutations that only verify the symmetry."""
-    judged = {(before, input) for _, before, input in engine.judged_steps}
-    return [(before, input) for _, before, input in engine.answers().steps if (before, input) in judged]
+    evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
+    return [(before, input) for _, before, input in engine.answers().steps if (before, input) in evaluated]

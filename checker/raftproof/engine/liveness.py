@@ -49,7 +49,7 @@ class Lasso(NamedTuple):
     loop: list[Event]
 
 
-class Obligation(NamedTuple):
+class GoalStates(NamedTuple):
     """For each state, by number: whether a goal becomes due there, and whether it is reached there."""
 
     triggers: Sequence[bool]
@@ -216,19 +216,19 @@ class Behaviours:
 
         return shortest_path(start, edges, lambda state: self._states[state] != self._states[start]) is None
 
-    def _obligations(self, checked: Property) -> Iterator[Obligation]:
+    def _obligations(self, checked: Property) -> Iterator[GoalStates]:
         """Yield the obligation of `eventually`, or those of `leads_to`: one for each process or pair."""
         goal = Evaluator(checked)
         if checked.trigger is None:
             is_initial = [number == 0 for number in range(len(self._states))]
-            yield Obligation(is_initial, [goal.is_true_somewhere(state) for state in self._states])
+            yield GoalStates(is_initial, [goal.is_true_somewhere(state) for state in self._states])
             return
-        trigger = Evaluator(replace(checked, judge=checked.trigger))
+        trigger = Evaluator(replace(checked, function=checked.trigger))
         # `values` has a row for each state; `zip` turns the rows into a column for each process or pair.
         trigger_columns = zip(*map(trigger.values, self._states), strict=True)
         goal_columns = zip(*map(goal.values, self._states), strict=True)
         for triggers, goals in zip(trigger_columns, goal_columns, strict=True):
-            yield Obligation(triggers, goals)
+            yield GoalStates(triggers, goals)
 
 
 class FairSearch:

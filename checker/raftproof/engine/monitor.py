@@ -66,8 +66,8 @@ class Evaluator:
 class Monitor:
     """Records the first broken `always` property and the depth of each witness.
 
-    No property reads the network, so states with the same processes and ghost are judged once. Each step is judged when
-    it is first executed.
+    No property reads the network, so states with the same processes and ghost are evaluated once. Each step is
+    evaluated when it is first executed.
     """
 
     def __init__(self, properties: Sequence[Property]) -> None:
@@ -82,16 +82,16 @@ class Monitor:
         # The `sometimes` properties without a witness so far. One that has a witness is not evaluated again.
         self._missing = _of_kind(of_states, Kind.SOMETIMES)
         self._missing_step = _of_kind(of_steps, Kind.SOMETIMES)
-        self._judged_states: set[tuple[Value, Value]] = set()
-        self.judged_steps: set[tuple[int, Value, Value]] = set()
+        self._evaluated_states: set[tuple[Value, Value]] = set()
+        self.evaluated_steps: set[tuple[int, Value, Value]] = set()
         """Each as (pid, state, input)."""
 
     def broken_by_state(self, state: GlobalState, depth: int) -> str | None:
         """Record the witnesses in a new state; return the first property that it breaks, if any."""
-        judged = state.combination
-        if judged in self._judged_states:
+        combination = state.combination
+        if combination in self._evaluated_states:
             return None
-        self._judged_states.add(judged)
+        self._evaluated_states.add(combination)
         met = [witness for witness in self._missing if witness.is_true_somewhere(state)]
         self._record_witnesses(met, self._missing, depth)
         for invariant in self._always:
@@ -101,10 +101,10 @@ class Monitor:
 
     def broken_by_step(self, pid: int, before: Value, input: Value, step: Step, depth: int) -> str | None:
         """Do the same for a step of a process; `depth` is that of the state after it."""
-        judged = (pid, before, input)
-        if judged in self.judged_steps:
+        key = (pid, before, input)
+        if key in self.evaluated_steps:
             return None
-        self.judged_steps.add(judged)
+        self.evaluated_steps.add(key)
         met = [witness for witness in self._missing_step if witness.property.predicate(before, input, step)]
         self._record_witnesses(met, self._missing_step, depth)
         for rule in self._always_step:
@@ -122,12 +122,12 @@ class Monitor:
 
     @property
     def combinations(self) -> int:
-        """Number of judged combinations of process states and ghost."""
-        return len(self._judged_states)
+        """Number of evaluated combinations of process states and ghost."""
+        return len(self._evaluated_states)
 
     @property
     def state_properties(self) -> list[Property]:
-        """The properties of states that are still to be judged: invariants, then missing witnesses."""
+        """The properties of states that are still to be evaluated: invariants, then missing witnesses."""
         return [evaluator.property for evaluator in (*self._always, *self._missing)]
 
     @property
@@ -144,9 +144,9 @@ class Monitor:
 
     def forget(self, more_than: int) -> None:
         """Clear the caches that are larger than this. A long random walk would fill the memory otherwise."""
-        for judged in (self._judged_states, self.judged_steps):
-            if len(judged) > more_than:
-                judged.clear()
+        for evaluated in (self._evaluated_states, self.evaluated_steps):
+            if len(evaluated) > more_than:
+                evaluated.clear()
         for evaluator in (*self._always, *self._missing):
             evaluator.forget(more_than)
 

@@ -1,4 +1,4 @@
-"""The interface between `check` and the searches: what every engine gets, and what it must report.
+"""The interface between `check` and the searches: the options and the results of every engine.
 
 To add an engine, write a class that has the members of `Engine`, and add it to `ENGINES` in `checking.py`.
 """
@@ -17,7 +17,7 @@ from raftproof.model import Value
 
 @dataclass(frozen=True)
 class SearchOptions:
-    """How to search. An engine ignores the options that it has no use for; none of them changes a verdict."""
+    """How to search. An engine ignores options that do not apply to it; none of them changes a verdict."""
 
     limits: Limits = field(default_factory=Limits)
     """When to stop with the verdict "inconclusive"."""
@@ -26,7 +26,7 @@ class SearchOptions:
     """Called a few times a second."""
 
     symmetry: bool = True
-    """Whether to explore states that differ only in process names once. It needs `System.permute`."""
+    """Whether states that differ only in process names count as one. It needs `System.permute`."""
 
     workers: int | None = None
     """The number of threads; None is one per core."""
@@ -100,7 +100,7 @@ class Engine(Protocol):
     # For the audits, which look for mistakes in the model after the search.
 
     @property
-    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
         """The steps that the scenario has allowed, as (pid, state, input)."""
 
     def answers(self) -> Answers:

@@ -74,8 +74,8 @@ class ReferenceSearch:
         return self.growth.warning
 
     @property
-    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
-        return self.monitor.judged_steps
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.monitor.evaluated_steps
 
     def fingerprints(self) -> bytes:
         return b""
@@ -117,7 +117,7 @@ class ReferenceSearch:
             frontier = reached
 
     def _expand(self, state: GlobalState, depth: int, reached: list[GlobalState]) -> None:
-        """Judge the steps of a state, and add its new successors to `reached`."""
+        """Check the steps of a state, and add its new successors to `reached`."""
         for successor in self.semantics.successors(state):
             broken = self._broken_by_step(state, successor, depth)
             if broken is not None:

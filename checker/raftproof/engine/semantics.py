@@ -1,6 +1,6 @@
 """The semantics of a System in plain Python: the successors of one global state.
 
-This module defines what a model means, and every engine gets the results of the model's functions through it. The
+This module defines the meaning of a model, and every engine gets the results of the model's functions through it. The
 functions `execute_*` call the model and validate its answers; `Semantics` caches them and applies the network and the
 scenario.
 """
@@ -16,7 +16,7 @@ from raftproof.engine.result import Event, GlobalState
 from raftproof.errors import ModelError
 from raftproof.model import DEFER, FORBID, START, Deliver, Envelope, Network, Process, Send, Step, System, Value
 from raftproof.model.equality import KnownValues, is_standard_module
-from raftproof.model.networks import NETWORKS, Contents, after_drop, after_send, deliverable
+from raftproof.model.networks import NETWORKS, Contents, after_consuming, after_send, deliverable
 from raftproof.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
 
 LOCATION = "_raftproof_location"
@@ -153,7 +153,7 @@ class Semantics:
             input = Deliver(sender, message)
             move = self.move(to, state.processes[to], input, state.ghost)
             if move or self._may_lose:
-                remaining = after_drop(self._network, state.network, envelope)
+                remaining = after_consuming(self._network, state.network, envelope)
             if move:
                 yield self._after(state, move, remaining)
             if self._may_lose:

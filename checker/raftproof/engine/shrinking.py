@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
-from raftproof.engine.behaviour import MAX_CACHED, Execution, InputKinds, Taken, kind_of
+from raftproof.engine.behaviour import MAX_CACHED, Execution, InputKinds, TakenEvent, kind_of
 from raftproof.engine.monitor import Evaluator, Monitor
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import Semantics
@@ -65,7 +65,7 @@ def shrink_behaviour(
     return [item.event for item in shortest]
 
 
-class Origin(NamedTuple):
+class SendPosition(NamedTuple):
     """Where a message comes from: the number of the event that sent it, and its position among that event's sends."""
 
     event_number: int
@@ -79,7 +79,7 @@ class NumberedEvent(NamedTuple):
     """Its position in the original behaviour, which identifies it while other events are left out."""
 
     event: Event
-    origin: Origin | None = None
+    origin: SendPosition | None = None
     """For a delivery or loss: who sent the message last."""
 
 
@@ -105,18 +105,18 @@ class Shrinker:
         if self._start_violates or not self._state_holds(execution):
             return []
         kinds = InputKinds(self._semantics)
-        sent: dict[Origin, Envelope] = {}
-        origins: dict[Envelope, Origin] = {}
+        sent: dict[SendPosition, Envelope] = {}
+        origins: dict[Envelope, SendPosition] = {}
         effective: list[NumberedEvent] = []
         for item in items:
             taken = self._take_first(execution, _similar_events(item, execution, kinds, sent))
             if taken is None:
                 continue
-            kinds.taken(taken)
+            kinds.record(taken)
             event = taken.move.event
             executed = NumberedEvent(item.number, event, origins.get(event.envelope) if event.envelope else None)
             for position, envelope in enumerate(taken.move.envelopes):
-                origin = Origin(item.number, position)
+                origin = SendPosition(item.number, position)
                 origins[envelope] = origin
                 sent[origin] = envelope
             if not (self._step_holds(taken) and self._state_holds(execution)):
@@ -125,7 +125,7 @@ class Shrinker:
                 effective.append(executed)
         return None
 
-    def _take_first(self, execution: Execution, events: Iterator[Event]) -> Taken | None:
+    def _take_first(self, execution: Execution, events: Iterator[Event]) -> TakenEvent | None:
         """Take the first possible event. One that raises counts only if an exception is the violation to keep."""
         for event in events:
             taken = execution.take(event)
@@ -133,14 +133,14 @@ class Shrinker:
                 return taken
         return None
 
-    def _step_holds(self, taken: Taken) -> bool:
+    def _step_holds(self, taken: TakenEvent) -> bool:
         move = taken.move
         if move.step is None:
             return move.error is None
         return all(checked.predicate(taken.before, move.event.input, move.step) for checked in self._step_properties)
 
     def _state_holds(self, execution: Execution) -> bool:
-        state = execution.judged()
+        state = execution.without_network()
         for invariant in self._invariants:
             invariant.forget(MAX_CACHED)
             if not invariant.is_true_everywhere(state):
@@ -149,7 +149,7 @@ class Shrinker:
 
 
 def _similar_events(
-    item: NumberedEvent, execution: Execution, kinds: InputKinds, sent: dict[Origin, Envelope]
+    item: NumberedEvent, execution: Execution, kinds: InputKinds, sent: dict[SendPosition, Envelope]
 ) -> Iterator[Event]:
     """Yield the events that may stand for an event of the original behaviour, the best first."""
     event = item.event
@@ -159,6 +159,6 @@ def _similar_events(
     yield event
     if event.envelope is None:
         kind = kind_of(event.input)
-        inputs = kinds.of(event.pid, execution.processes[event.pid]).get(kind)
+        inputs = kinds.by_kind(event.pid, execution.processes[event.pid]).get(kind)
         if inputs:
             yield Event(event.pid, kinds.next(kind, inputs))

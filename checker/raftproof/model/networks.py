@@ -15,8 +15,8 @@ class SetNetwork(set[Envelope]):
     def deliverable(self) -> Iterable[Envelope]:
         return self
 
-    def drop(self, _: Envelope) -> bool:
-        """Remove a message that was delivered or lost; return whether the network has changed."""
+    def consume(self, _: Envelope) -> bool:
+        """Use up a delivered or lost message; return whether the network has changed. This network keeps it."""
         return False
 
     def send(self, envelopes: tuple[Envelope, ...]) -> bool:
@@ -35,7 +35,7 @@ class MultisetNetwork(dict[Envelope, int]):
     def deliverable(self) -> Iterable[Envelope]:
         return self.keys()
 
-    def drop(self, envelope: Envelope) -> bool:
+    def consume(self, envelope: Envelope) -> bool:
         self[envelope] -= 1
         if not self[envelope]:
             del self[envelope]
@@ -56,7 +56,7 @@ class QueuesNetwork(dict[tuple[int, int], tuple[Any, ...]]):
     def deliverable(self) -> Iterable[Envelope]:
         return [Envelope(to, sender, messages[0]) for (to, sender), messages in self.items()]
 
-    def drop(self, envelope: Envelope) -> bool:
+    def consume(self, envelope: Envelope) -> bool:
         _, *rest = self.pop(envelope.link)
         if rest:
             self[envelope.link] = tuple(rest)
@@ -106,11 +106,11 @@ def deliverable(network: NetworkClass, contents: Contents) -> Iterable[Envelope]
     return contents if network is SetNetwork else network(contents).deliverable()
 
 
-def after_drop(network: NetworkClass, contents: Contents, envelope: Envelope) -> Contents:
+def after_consuming(network: NetworkClass, contents: Contents, envelope: Envelope) -> Contents:
     if network is SetNetwork:
         return contents
     changed = network(contents)
-    changed.drop(envelope)
+    changed.consume(envelope)
     return changed.contents()
 
 

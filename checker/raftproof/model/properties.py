@@ -53,7 +53,7 @@ class Property:
     - "step": a process's state before, the input, and the Step.
     """
 
-    judge: Predicate
+    function: Predicate
     """The user's function. Engines call it through `predicate` or `says`."""
 
     source: str = ""
@@ -83,7 +83,7 @@ class Property:
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
             raise ValueError(f"a property cannot be named {self.name!r}: give it a name of its own")
-        for function in (self.judge, *filter(None, (self.view, self.ghost_view, self.explain, self.unfair))):
+        for function in (self.function, *filter(None, (self.view, self.ghost_view, self.explain, self.unfair))):
             if not callable(function):
                 raise ValueError(f"property {self.name!r}: expected a function, not {function!r}")
         if self.over not in get_args(Scope):
@@ -120,7 +120,7 @@ class Property:
         Raises ModelError if it raises, or if its result is not a truth value.
         """
         try:
-            answer: Any = self.judge(*seen)
+            answer: Any = self.function(*seen)
         except (MemoryError, RaftproofError):
             raise
         except Exception as error:

@@ -31,7 +31,7 @@ class Query:
 
 
 @dataclass(frozen=True)
-class Finding:
+class QueryResult:
     """The result of a query or an argument: `detail` as in `Outcome`, and the shown terms of a counterexample."""
 
     verdict: Verdict
@@ -39,7 +39,7 @@ class Finding:
     values: Mapping[str, int] = field(default_factory=dict)
 
 
-Argument = Callable[[], Finding | Iterator[Query]]
+Argument = Callable[[], QueryResult | Iterator[Query]]
 """Proves a theorem: returns the result, or yields queries to `follow`."""
 
 
@@ -55,7 +55,7 @@ class Theorem:
     def prove(self) -> Outcome:
         started = time.perf_counter()
         result = self.argument()
-        found = result if isinstance(result, Finding) else follow(result)
+        found = result if isinstance(result, QueryResult) else follow(result)
         seconds = time.perf_counter() - started
         return Outcome(self.name, self.meaning, self.source, found.verdict, seconds, found.detail)
 
@@ -72,29 +72,29 @@ def answer_of(solver: Any, rlimit: int) -> Any:
     return answer
 
 
-def ask(query: Query) -> Finding:
+def ask(query: Query) -> QueryResult:
     """Ask Z3 for a counterexample; if there is none, the goal is proved."""
     solver = z3.Solver()
     solver.set("random_seed", 0)
     solver.add(*query.hypotheses, z3.Not(query.goal))
     answer = answer_of(solver, RESOURCES_PER_QUERY)
     if answer == z3.unsat:
-        return Finding("proved")
+        return QueryResult("proved")
     if answer != z3.sat:
         reason = str(solver.reason_unknown())
-        return Finding("inconclusive", REASONS.get(reason, reason))
+        return QueryResult("inconclusive", REASONS.get(reason, reason))
     model = solver.model()
     values = {name: model.eval(term, model_completion=True).as_long() for name, term in query.shown}
-    return Finding("refuted", values=values)
+    return QueryResult("refuted", values=values)
 
 
-def follow(queries: Iterable[Query]) -> Finding:
+def follow(queries: Iterable[Query]) -> QueryResult:
     """Ask queries in order, and stop at the first that is not proved: later ones depend on it."""
     for query in queries:
         answer = ask(query)
         if answer.verdict == "refuted":
             values = ", ".join(f"{name} = {value}" for name, value in answer.values.items())
-            return Finding("refuted", f"{query.title}: false for {values}", answer.values)
+            return QueryResult("refuted", f"{query.title}: false for {values}", answer.values)
         if answer.verdict == "inconclusive":
-            return Finding("inconclusive", f"Z3 does not know whether {query.title}: {answer.detail}")
-    return Finding("proved")
+            return QueryResult("inconclusive", f"Z3 does not know whether {query.title}: {answer.detail}")
+    return QueryResult("proved")

@@ -1,4 +1,14 @@
-"""Bounds of a check: the part of Raft's infinite behaviour that it covers."""
+"""Bounds of a check: the part of Raft's infinite behaviour that it covers.
+
+To add a bound:
+
+1. Add a field to `Bounds`, and describe it there. Its default must mean the behaviour before the bound existed, because
+   older counterexample files get the default.
+2. Add a number to RANGES, and any rule about combinations to `choice_faults`.
+3. Show it in `Bounds.in_words`.
+4. Add its option to BOUND_OPTIONS in `raftproof.cli.bounds`.
+5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
+"""
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
@@ -9,6 +19,7 @@ import msgspec
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
 from raftproof.errors import UsageError
 from raftproof.model import Network
+from raftproof.wording import counted
 
 
 @dataclass(frozen=True)
@@ -101,24 +112,24 @@ class Bounds:
         if self.network is Network.DUPLICATING:
             losses = "messages lost, repeated, reordered"
         parts = [
-            counted(self.servers, "server", "servers"),
-            counted(self.terms, "term", "terms"),
+            counted(self.servers, "server"),
+            counted(self.terms, "term"),
             counted(self.entries, "client entry", "client entries"),
             counted(self.crashes, "crash", "crashes"),
             "crashes also within steps" if self.torn_steps else "",
             "restarts also with a saved commit index" if self.saved_commits else "",
-            counted(self.reads, "read", "reads"),
-            counted(self.heartbeats, "heartbeat", "heartbeats"),
-            counted(self.compactions, "compaction", "compactions") if self.compactions else "",
-            counted(self.transfers, "leadership transfer", "leadership transfers") if self.transfers else "",
-            counted(self.quorum_timeouts, "quorum timeout", "quorum timeouts") if self.quorum_timeouts else "",
-            counted(self.changes, "membership change", "membership changes") if self.changes else "",
-            counted(self.spares, "spare server", "spare servers") if self.spares else "",
+            counted(self.reads, "read"),
+            counted(self.heartbeats, "heartbeat"),
+            counted(self.compactions, "compaction") if self.compactions else "",
+            counted(self.transfers, "leadership transfer") if self.transfers else "",
+            counted(self.quorum_timeouts, "quorum timeout") if self.quorum_timeouts else "",
+            counted(self.changes, "membership change") if self.changes else "",
+            counted(self.spares, "spare server") if self.spares else "",
             "servers become learners" if self.learners else "",
             "PreVote and stickiness" if self.pre_vote else "",
             "clients ask any server" if self.forwarding else "",
             f"at most {counted(self.batch, 'entry', 'entries')} a message",
-            f"at most {self.batch_bytes} bytes a message" if self.batch_bytes < MAX_APPEND_BYTES else "",
+            f"at most {counted(self.batch_bytes, 'byte')} a message" if self.batch_bytes < MAX_APPEND_BYTES else "",
             f"{self.network.value} network ({losses})",
             *(f"only s{server} starts elections for term {term}" for term, server in self.candidates.items()),
             *(f"s{a} and s{b} cannot talk" for a, b in self.cut),
@@ -168,7 +179,9 @@ class Bounds:
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
         """Return the bounds from the result of `to_dict`. Raises UsageError if they are invalid."""
-        differing = {field.name for field in fields(Bounds)} ^ (set(plain) | NEWER)
+        missing = ALWAYS_SAVED - plain.keys()
+        unknown = plain.keys() - {field.name for field in fields(Bounds)}
+        differing = missing | unknown
         if differing:
             raise UsageError(f"invalid bounds of a Raft model: missing or unknown {', '.join(sorted(differing))}")
         try:
@@ -177,8 +190,25 @@ class Bounds:
             raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
 
-NEWER = {"changes", "spares", "learners", "pre_vote", "saved_commits", "batch_bytes"}
-"""Bounds that files of earlier versions do not have."""
+ALWAYS_SAVED = {
+    "servers",
+    "terms",
+    "entries",
+    "crashes",
+    "reads",
+    "heartbeats",
+    "compactions",
+    "transfers",
+    "quorum_timeouts",
+    "forwarding",
+    "torn_steps",
+    "batch",
+    "network",
+    "lossy",
+    "candidates",
+    "cut",
+}
+"""The bounds that files of every version have. Never add to it: a file without a newer bound gets its default."""
 
 MAX_COUNT = 9_999
 
@@ -216,38 +246,32 @@ def option_text(name: str, value: Any) -> str:
 def number_faults(bounds: Bounds) -> Iterator[str]:
     for name, (least, most) in RANGES.items():
         value = getattr(bounds, name)
-        if type(value) is not int:
-            yield f"{name} must be a whole number, not {value!r}"
-        elif not least <= value <= most:
-            yield f"{name} must be from {least} to {most}, not {value}"
+        if type(value) is not int or not least <= value <= most:
+            yield f"invalid {name} {value!r}: expected an integer from {least} to {most}"
 
 
 def choice_faults(bounds: Bounds) -> Iterator[str]:
-    for name in ("forwarding", "learners", "pre_vote", "torn_steps", "saved_commits", "lossy"):
-        if type(getattr(bounds, name)) is not bool:
-            yield f"{name} must be true or false, not {getattr(bounds, name)!r}"
+    for flag in fields(Bounds):
+        value = getattr(bounds, flag.name)
+        if flag.type is bool and type(value) is not bool:
+            yield f"invalid {flag.name} {value!r}: expected true or false"
     if bounds.network is Network.DUPLICATING and not bounds.lossy:
-        yield "a duplicating network may always lose messages; choose unordered or fifo"
+        yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
     if (bounds.spares or bounds.learners) and not bounds.changes:
-        yield "spares and learners need changes of at least 1"
+        yield "invalid changes 0: expected at least 1 with spares or learners"
     if bounds.torn_steps and not bounds.crashes:
-        yield "torn steps need at least one crash"
+        yield "invalid crashes 0: expected at least 1 with torn steps"
     if bounds.saved_commits and not bounds.crashes:
-        yield "saved commits need at least one crash"
+        yield "invalid crashes 0: expected at least 1 with saved commits"
     for term in bounds.candidates:
         if not 1 <= term <= bounds.terms:
-            yield f"no election starts for term {term}: terms are 1 to {bounds.terms}"
+            yield f"invalid term {term} in candidates: expected a term from 1 to {bounds.terms}"
 
 
 def server_faults(bounds: Bounds) -> Iterator[str]:
     for a, b in bounds.cut:
         if a == b:
-            yield f"server {a} cannot be cut off from itself"
+            yield f"invalid cut {a}-{b}: expected two different servers"
     for server in (*bounds.candidates.values(), *(server for pair in bounds.cut for server in pair)):
         if type(server) is not int or not 0 <= server < bounds.all_servers:
-            yield f"there is no server {server} in a cluster of {bounds.all_servers}"
-
-
-def counted(number: int, one: str, many: str) -> str:
-    """Return a number with its noun."""
-    return f"{number} {one if number == 1 else many}"
+            yield f"invalid server {server!r} in candidates or cut: expected 0 to {bounds.all_servers - 1}"

@@ -41,7 +41,7 @@ OPTIONS = {
 """The options that lead to a part of the core, by the words in its source. The first match counts."""
 
 
-class Gap(NamedTuple):
+class UncoveredRule(NamedTuple):
     """A rule that never ran, or a branch of one, from `line` on."""
 
     rule: str
@@ -64,7 +64,7 @@ class Coverage(NamedTuple):
     rules_run: int
     statements: int
     statements_run: int
-    gaps: tuple[Gap, ...]
+    gaps: tuple[UncoveredRule, ...]
 
 
 def differs_from_raft(bounds: Bounds) -> Property:
@@ -98,15 +98,17 @@ def arcs_of(bounds: Bounds, variant: type[Raft], steps: Iterable[tuple[Any, Any]
 
 def coverage_of(arcs: Iterable[Arc], variant: type[Raft], bounds: Bounds | None = None) -> Coverage:
     """Return the coverage of the core and of a variant's own rules. Options within `bounds` are not suggested."""
-    gaps: list[Gap] = []
+    gaps: list[UncoveredRule] = []
     summaries = []
     for file, rule, report in reports_of_rules(arcs, variant):
         summaries.append(report["summary"])
         if not report["executed_lines"]:
-            gaps.append(Gap(rule, file, report["missing_lines"][0], True, options_for(rule.split(".")[-1], bounds)))
+            gaps.append(
+                UncoveredRule(rule, file, report["missing_lines"][0], True, options_for(rule.split(".")[-1], bounds))
+            )
             continue
         for line, source in missing_branches(file, report):
-            gaps.append(Gap(rule, file, line, False, options_for(f"{rule.split('.')[-1]} {source}", bounds)))
+            gaps.append(UncoveredRule(rule, file, line, False, options_for(f"{rule.split('.')[-1]} {source}", bounds)))
     return Coverage(
         rules=len(summaries),
         rules_run=sum(summary["covered_lines"] > 0 for summary in summaries),

@@ -16,17 +16,18 @@ from raftproof.budget import Budget, Limits, Progress
 from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
-from raftproof.raft.bounds import Bounds, counted
+from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties.availability import (
     Continuations,
     Nodes,
-    NonRaisingProcess,
+    NonRaisingServer,
     Situation,
     UnfinishedError,
     after_failures,
     has_majority,
 )
 from raftproof.raft.system import raft_system
+from raftproof.wording import counted
 
 if TYPE_CHECKING:
     from raftproof.engine.covering.search import CoveringSearch
@@ -156,7 +157,7 @@ class RowBuilder:
 
     def add_row(self, bounds: Bounds) -> None:
         begun = self.budget.seconds
-        size = counted(bounds.servers, "server", "servers")
+        size = counted(bounds.servers, "server")
         self._note(f"the run of {size}")
         run = self._run(bounds)
         self._note(f"failures of {size}")
@@ -171,7 +172,7 @@ class RowBuilder:
     def _run(self, bounds: Bounds) -> "CoveringSearch":
         from raftproof.engine.covering.search import CoveringSearch  # importing compiled code is slow
 
-        system = raft_system(bounds, self._variant, NonRaisingProcess)
+        system = raft_system(bounds, self._variant, NonRaisingServer)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
         run = CoveringSearch(system, (), SearchOptions(Limits(max_seconds=left), self._progress))
         run.run()

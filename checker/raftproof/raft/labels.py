@@ -1,7 +1,8 @@
 """The exact notation of Raft's states, inputs and messages, in the terms of the paper.
 
 A log is `[1:no-op 2:w1]`: the term and the command of each entry. The entries of a snapshot come before a `|`.
-Properties use this notation in their explanations; the sentences about steps are in `raftproof.report.narration`.
+Properties use this notation in their explanations, so it cannot live in `raftproof.report`. A narrated step starts
+with its text from INPUT_TEXTS; `raftproof.report.narration.sentences` replaces that for messages and election timeouts.
 """
 
 import enum
@@ -25,6 +26,7 @@ INPUT_TEXTS = {
     CrashWithin: "will crash in its next step, after its first {0.outputs} outputs",
     HearsLeader: "has recently heard from a leader",
 }
+"""The sentence for each input, without its subject. `{0}` is the input."""
 
 CHANGE_TEXTS = {
     core.Membership.VOTER: "is asked to make {} a voter",

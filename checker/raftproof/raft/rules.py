@@ -101,4 +101,8 @@ def import_rules(name: str) -> type[Raft]:
             return found
     except (Exception, SystemExit) as error:
         raise UsageError(f"cannot load --rules {name}: {describe(error)}") from error
-    raise UsageError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft in {loaded}")
+    if not isinstance(found, type):
+        file = getattr(loaded, "__file__", None)  # it shows if another module of that name was imported
+        place = f" (imported from {file})" if file else ""
+        raise UsageError(f"invalid --rules {name!r}: {module} has no class {attribute}{place}")
+    raise UsageError(f"invalid --rules {name!r}: expected a subclass of raftimpl.core.raft.Raft")

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 from raftproof.engine import Event, GlobalState
 from raftproof.model import Network
 from raftproof.report.labels import Labels, event_text, printable
-from raftproof.report.text import counted
+from raftproof.wording import counted
 
 if TYPE_CHECKING:
     import networkx as nx

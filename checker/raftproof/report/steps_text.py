@@ -4,8 +4,8 @@ from collections.abc import Iterator
 
 from raftproof.engine import Counterexample
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownState
-from raftproof.report.text import counted
 from raftproof.report.wrapping import MAX_COLUMNS, wrapped, wrapped_list
+from raftproof.wording import counted
 
 DETAIL_INDENT = " " * 7
 

@@ -77,6 +77,7 @@ class Sheet:
         row_ys.append(self._y - LINE_HEIGHT // 2)
         self._add_diagram(row_ys)
         self._add_logs()
+        self._add_verdict()
         self.width = self._text_x + TEXT_WIDTH
         self.height = self._y + BASELINE
 
@@ -85,9 +86,20 @@ class Sheet:
         self._add_text(self._lanes_width + NUMBER_WIDTH, self._y, str(number), "quiet", anchor="end")
         self._add_paragraph(f"{self._narration.lanes[step.lane]} {step.text}", "ink" if is_key else "quiet", is_key)
         for note in step.notes:
-            self._add_paragraph(f"✗ {note.title}", "bad", is_bold=True)
+            is_verdict = step is self._narration.steps[-1] and note is step.notes[0]
+            name = f" ({note.property})" if is_verdict and note.property not in note.title else ""
+            self._add_paragraph(f"✗ {note.title}{name}", "bad", is_bold=True)
             self._add_paragraph(note.text, "bad")
         self._y += ROW_HEIGHT - LINE_HEIGHT
+
+    def _add_verdict(self) -> None:
+        """Name the violated property, unless a step does: no single step is at fault in a loop or at the start."""
+        narration = self._narration
+        texts = [note.text for step in narration.steps for note in step.notes if note.text]
+        is_shown = any(text in narration.explanation for text in texts)
+        if narration.explanation and not is_shown:
+            self._add_paragraph(f"✗ {narration.title}", "bad", is_bold=True)
+            self._add_paragraph(narration.explanation, "bad")
 
     def _add_diagram(self, row_ys: list[int]) -> None:
         for shape in Diagram(self._narration).shapes():

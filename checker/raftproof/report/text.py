@@ -6,6 +6,7 @@ from typing import TypeVar
 from raftproof.engine import PropertyResult, Result, SimulatedProperty, Simulation, Unused
 from raftproof.model import Kind
 from raftproof.report.wrapping import wrapped, wrapped_list
+from raftproof.wording import counted
 
 Checked = TypeVar("Checked", PropertyResult, SimulatedProperty)
 
@@ -38,11 +39,6 @@ def result_text(result: Result | Simulation, bounds: str) -> str:
     """Return a result as text, without its counterexample. `bounds` describes them in words."""
     lines = _simulation_lines(result, bounds) if isinstance(result, Simulation) else _exploration_lines(result, bounds)
     return "\n".join(lines)
-
-
-def counted(number: int, noun: str) -> str:
-    """Return a number with its noun, such as "1 state" or "1,024 states"."""
-    return f"{number:,} {noun}{'' if number == 1 else 's'}"
 
 
 def row(title: str, text: str | None) -> list[str]:

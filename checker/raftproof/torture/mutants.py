@@ -12,7 +12,7 @@ from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, 
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.node.node import Node
 from raftimpl.server.process import Build
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftimpl.server.transport.protocol import Handshake, PeerError
 from raftimpl.server.transport.tcp import TcpTransport
 from raftimpl.store.contents import Steps
@@ -74,7 +74,7 @@ class AnswersReadsBeforeApply(ReordersOutputs):
     early = (ReadReady,)
 
 
-class SkipsSyncs(Folder):
+class SkipsSyncs(DataDir):
     """Every other write to the log is not fsynced. Only a power failure shows that, so it needs --simulated."""
 
     _skips = False
@@ -142,7 +142,7 @@ class ForgetsSessionsAtSnapshot(Node):
         machine.sessions.clear()
 
 
-class KeepsIncarnation(Folder):
+class KeepsIncarnation(DataDir):
     """Every start of a server has the incarnation number 1."""
 
     def __init__(self, *arguments: Any) -> None:
@@ -167,7 +167,7 @@ class NotifiesNoWatches(Node):
 # Bugs in membership and recovery that this server once had
 
 
-class ForgetsCommitIndex(Folder):
+class ForgetsCommitIndex(DataDir):
     """A restarted server serves its last snapshot until there is a leader."""
 
     def __init__(self, *arguments: Any) -> None:

@@ -37,7 +37,7 @@ from raftproof.torture.simulated.faults import FAULT_KINDS as SIMULATED_FAULT_KI
 from raftproof.torture.simulated.operators import SPARES
 from raftproof.torture.simulated.server import logging_to
 from raftproof.torture.trace_merge import count_events, merge_traces
-from raftproof.torture.workload import Client, HistoryRecorder
+from raftproof.torture.workload import HistoryRecorder, WorkloadClient
 from raftproof.verdict import Verdict
 
 CLIENTS = 4
@@ -169,8 +169,8 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     else:
         cluster = RealCluster(folder, plan.servers, plan.mutant.name if plan.mutant else None, REAL_FAULT_KINDS)
 
-    def client(number: int) -> Client:
-        return Client(number, Random(f"{plan.random_seed}/client {number}"), cluster, history)
+    def client(number: int) -> WorkloadClient:
+        return WorkloadClient(number, Random(f"{plan.random_seed}/client {number}"), cluster, history)
 
     try:
         await cluster.begin()
@@ -200,7 +200,7 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     )
 
 
-async def recovery_findings(cluster: VirtualCluster | RealCluster, client: Client) -> AsyncIterator[Finding]:
+async def recovery_findings(cluster: VirtualCluster | RealCluster, client: WorkloadClient) -> AsyncIterator[Finding]:
     """End all faults; yield a finding for each part that does not recover."""
     await cluster.heal()
     timeout_s = cluster.recovery_timeout_s

@@ -89,7 +89,7 @@ class HistoryRecorder:
         self.lines.append(event_line(event))
 
 
-class Client:
+class WorkloadClient:
     """A client that sends one request at a time, each to a random server."""
 
     def __init__(self, number: int, random: Random, servers: Servers, history: HistoryRecorder) -> None:
@@ -173,7 +173,7 @@ class ClientAction(NamedTuple):
     """Something that a client can do, with its relative frequency."""
 
     weight: int
-    perform: Callable[[Client], Awaitable[object]]
+    perform: Callable[[WorkloadClient], Awaitable[object]]
 
 
 ACTIONS = (
@@ -188,7 +188,7 @@ ACTIONS = (
     ClientAction(6, lambda c: c.perform(requests.get_all())),
     ClientAction(6, lambda c: c.perform(requests.get(c.random_key(), is_stale=True))),
     ClientAction(3, lambda c: c.perform(requests.get_all(is_stale=True))),
-    ClientAction(4, Client.grant_lease),
+    ClientAction(4, WorkloadClient.grant_lease),
     ClientAction(3, lambda c: c.use_lease(LeaseKeepAlive)),
     ClientAction(1, lambda c: c.use_lease(LeaseRevoke)),
 )

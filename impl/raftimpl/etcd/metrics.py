@@ -1,4 +1,12 @@
-"""Metrics of a server for Prometheus, with etcd's names where the meaning is the same."""
+"""Metrics of a server for Prometheus, with etcd's names where the meaning is the same.
+
+A figure of the Raft node reaches Prometheus through four files, and a new one needs a line in each:
+
+1. `server/node/node.py` counts it.
+2. `server/backend.py` copies it, in `measurements`.
+3. `etcd/backend.py` declares it, as a field of `Measurements`.
+4. This file gives it a name and a help text.
+"""
 
 from collections.abc import Iterator, Sequence
 

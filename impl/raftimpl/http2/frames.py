@@ -22,7 +22,7 @@ DEFAULT_WINDOW = 65535
 MAX_WINDOW = 2**31 - 1
 
 WITHOUT_RESERVED_BIT = 0x7FFF_FFFF
-"""The mask of a stream id or a window increment: they have 31 bits, after one that is no part of the number."""
+"""The mask of a stream id or a window increment: 31 bits, without the reserved high bit."""
 
 DATA = 0
 HEADERS = 1

@@ -8,7 +8,7 @@ from raftimpl.core.types import Configuration, Persist, Snapshot
 from raftimpl.server.config.options import ConfigurationError, ServerConfiguration
 from raftimpl.server.logs import logger
 from raftimpl.server.node.snapshotter import machine_from_disk
-from raftimpl.server.storage.data_dir import Folder, Members
+from raftimpl.server.storage.data_dir import DataDir, Members
 from raftimpl.server.transport import tls
 from raftimpl.server.transport.dialer import NO_EPOCHS, ask
 from raftimpl.server.transport.protocol import VERSION, Handshake, HandshakeAnswer
@@ -68,7 +68,7 @@ async def ask_others(configuration: ServerConfiguration, question: Handshake) ->
     return by_url
 
 
-async def force_new_cluster(folder: Folder, own: Members) -> Members:
+async def force_new_cluster(folder: DataDir, own: Members) -> Members:
     """Make this server the only member of its cluster; return its new identity. The folder must then be opened again.
 
     Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged

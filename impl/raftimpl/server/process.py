@@ -26,7 +26,7 @@ from raftimpl.server.errors import DiskError, RemovedError
 from raftimpl.server.logs import configure, logger
 from raftimpl.server.node.node import Node
 from raftimpl.server.node.recorder import Recorder, open_recorder
-from raftimpl.server.storage.data_dir import Folder, is_new_folder
+from raftimpl.server.storage.data_dir import DataDir, is_new_folder
 from raftimpl.server.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.server.transport import tls
 from raftimpl.server.transport.dialer import Dialer
@@ -58,7 +58,7 @@ class Build(NamedTuple):
 
     raft: type[Raft] = Raft
     node: type[Node] = Node
-    folder: type[Folder] = Folder
+    folder: type[DataDir] = DataDir
     transport: type[TcpTransport] = TcpTransport
     backend: type[NodeBackend] = NodeBackend
     listener: type[Listener] = Listener
@@ -174,7 +174,7 @@ async def started(
     await running
 
 
-def log_opened(folder: Folder, path: Path, is_new: bool) -> None:
+def log_opened(folder: DataDir, path: Path, is_new: bool) -> None:
     if is_new:
         logger.info("created the data folder", folder=str(path))
     else:

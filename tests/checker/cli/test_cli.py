@@ -218,7 +218,7 @@ def test_a_counterexample_file_that_is_none(
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
-        (["check", "--servers", "0"], "servers must be from 1 to 9, not 0"),
+        (["check", "--servers", "0"], "invalid servers 0: expected an integer from 1 to 9"),
         (["check", "--servers", "many"], "--servers"),
         (["check", "--mutant", "nonsense"], "unknown mutant 'nonsense': raftproof mutants --list prints all names"),
         (["check", "--property", "Nonsense"], "unknown property 'Nonsense'"),
@@ -230,8 +230,8 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
         (["check", "--candidates", "1:" + "9" * 5000], "expected a list such as 2:1,3:0"),
         (["check", "--candidates", "1:0,1:1"], "a term occurs twice"),
-        (["check", "--candidates", "9:0"], "no election starts for term 9"),
-        (["check", "--cut", "0-0"], "server 0 cannot be cut off from itself"),
+        (["check", "--candidates", "9:0"], "invalid term 9 in candidates"),
+        (["check", "--cut", "0-0"], "invalid cut 0-0: expected two different servers"),
         (["check", "--no-lossy"], "may always lose messages"),
         (["check", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         ([*EXACT, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
@@ -243,14 +243,14 @@ def test_a_counterexample_file_that_is_none(
         ([*EXACT, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
         ([*EXACT, "--graph", "x.dot", "--graph-max-states", "0"], "invalid --graph-max-states 0: expected at least 1"),
         (["simulate", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
-        (["simulate", "--servers", "10"], "servers must be from 1 to 9, not 10"),
-        (["simulate", "--terms", "10000"], "terms must be from 1 to 9999, not 10000"),
+        (["simulate", "--servers", "10"], "invalid servers 10: expected an integer from 1 to 9"),
+        (["simulate", "--terms", "10000"], "invalid terms 10000: expected an integer from 1 to 9999"),
         (["simulate", "--steps", "0"], "steps must be a whole number, at least 1, not 0"),
         (["simulate", "--steps", "-5"], "steps must be a whole number, at least 1, not -5"),
         (["simulate", "--walks", "0"], "walks must be a whole number, at least 1, not 0"),
         (["simulate", "--seed", "-1"], "seed must be a whole number, at least 0, not -1"),
         (["simulate", "--seed", "x"], "--seed"),
-        (["simulate", "--crashes", "0", "--torn-steps"], "torn steps need at least one crash"),
+        (["simulate", "--crashes", "0", "--torn-steps"], "invalid crashes 0: expected at least 1 with torn steps"),
         (["simulate", "--mutant", "nonsense"], "unknown mutant 'nonsense'"),
         (["simulate", "--property", "Nonsense"], "unknown property 'Nonsense'"),
         (["simulate", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
@@ -266,7 +266,7 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--max-states", "0"], "max_states must be at least 1"),
         (["check", "--candidates", "1"], "expected a list such as 2:1,3:0"),
         (["check", "--cut", "0:1"], "expected a list such as 0-1,0-2"),
-        (["check", "--cut", "0-7"], "there is no server 7"),
+        (["check", "--cut", "0-7"], "invalid server 7"),
         (["check", "--json", "/proc/none/x.json"], "cannot write"),
         (["check", "--bogus"], "--bogus"),
         (["nonsense"], "nonsense"),
@@ -357,6 +357,8 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
     code, out, _ = run(arguments, capsys)
     assert code == 0
     assert "All 2 rows are as the table says." in out
+    (row,) = (line for line in out.splitlines() if line.startswith("✓  half-rounded-down"))
+    assert (row.count("Election Safety"), row) == (1, row.rstrip())
     assert (tmp_path / "half-rounded-down-election-safety.json").exists()
     rows = json.loads(file.read_text())["rows"]
     assert [(row["mutant"], row["as_expected"], row["result"]["verdict"]) for row in rows] == [

@@ -77,3 +77,8 @@ def test_a_saved_counterexample_runs_own_code_only_on_request(variant: str, caps
 def test_invalid_rules_get_one_line(rules: str, capsys: Capture) -> None:
     code, out, err = run(["check", "--rules", rules], capsys)
     assert (code, out, err.count("\n"), "--rules" in err) == (2, "", 1, True)
+
+
+def test_a_missing_class_is_named(capsys: Capture) -> None:
+    _, _, err = run(["check", "--rules", "mine:Other"], capsys)
+    assert "mine has no class Other" in err

@@ -11,7 +11,7 @@ from raftproof.model.networks import (
     MultisetNetwork,
     QueuesNetwork,
     SetNetwork,
-    after_drop,
+    after_consuming,
     after_send,
     deliverable,
 )
@@ -30,7 +30,7 @@ def test_lossy_duplicating_is_a_set_that_grows(actions: list[Any]) -> None:
             contents = after_send(network, contents, action)
             model.update(action)
         elif model:
-            contents = after_drop(network, contents, sorted(model)[action % len(model)])
+            contents = after_consuming(network, contents, sorted(model)[action % len(model)])
         assert set(deliverable(network, contents)) == model
 
 
@@ -45,7 +45,7 @@ def test_unordered_is_a_bag(actions: list[Any]) -> None:
             model.update(action)
         elif +model:
             envelope = sorted(+model)[action % len(+model)]
-            contents = after_drop(network, contents, envelope)
+            contents = after_consuming(network, contents, envelope)
             model[envelope] -= 1
         assert sorted(deliverable(network, contents)) == sorted(+model)
         assert contents == frozenset((+model).items())
@@ -64,7 +64,7 @@ def test_ordered_is_a_queue_for_each_link(actions: list[Any]) -> None:
                 model[to, sender].append(message)
         elif heads:
             head = heads[action % len(heads)]
-            contents = after_drop(network, contents, head)
+            contents = after_consuming(network, contents, head)
             assert model[head.to, head.sender].pop(0) == head.message
         heads = [Envelope(*link, queue[0]) for link, queue in model.items() if queue]
         assert sorted(deliverable(network, contents)) == sorted(heads)

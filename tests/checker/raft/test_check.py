@@ -15,7 +15,7 @@ from raftproof.engine.monitor import Monitor
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.raft import SAFETY, Bounds, raft_properties, raft_system, safety
-from raftproof.raft.bounds import NEWER
+from raftproof.raft.bounds import ALWAYS_SAVED
 from raftproof.raft.properties.witnesses import WITNESSES
 from raftproof.raft.system import permute_raft
 from tests.conftest import cases
@@ -164,14 +164,15 @@ def test_only_candidates_start_elections() -> None:
 @pytest.mark.parametrize(
     ("arguments", "text"),
     [
-        ({"servers": 0}, "servers must be from 1 to 9, not 0"),
-        ({"servers": 10}, "servers must be from 1 to 9"),
-        ({"terms": 0}, "terms must be from 1"),
-        ({"entries": -1}, "entries must be from 0"),
-        ({"batch": 0}, "batch must be from 1"),
-        ({"candidates": {1: 3}}, "there is no server 3 in a cluster of 3"),
-        ({"torn_steps": True}, "torn steps need at least one crash"),
-        ({"cut": ((0, 5),)}, "there is no server 5"),
+        ({"servers": 0}, "invalid servers 0: expected an integer from 1 to 9"),
+        ({"servers": 10}, "invalid servers 10: expected an integer from 1 to 9"),
+        ({"terms": 0}, "invalid terms 0: expected an integer from 1"),
+        ({"entries": -1}, "invalid entries -1: expected an integer from 0"),
+        ({"batch": 0}, "invalid batch 0: expected an integer from 1"),
+        ({"candidates": {1: 3}}, "invalid server 3 in candidates or cut: expected 0 to 2"),
+        ({"torn_steps": True}, "invalid crashes 0: expected at least 1 with torn steps"),
+        ({"cut": ((0, 5),)}, "invalid server 5"),
+        ({"pre_vote": 1}, "invalid pre_vote 1: expected true or false"),
     ],
 )
 def test_bounds_that_make_no_model(arguments: dict[str, Any], text: str) -> None:
@@ -179,10 +180,14 @@ def test_bounds_that_make_no_model(arguments: dict[str, Any], text: str) -> None
         Bounds(**arguments)
 
 
+def test_one_byte_is_singular() -> None:
+    assert "at most 1 byte a message" in Bounds(batch_bytes=1).in_words()
+
+
 def test_bounds_survive_json() -> None:
     bounds = Bounds(servers=5, network=Network.FIFO, candidates={2: 1}, cut=((0, 1),), crashes=1, torn_steps=True)
     assert Bounds.from_dict(bounds.to_dict()) == bounds
-    before_changes = {name: bound for name, bound in bounds.to_dict().items() if name not in NEWER}
+    before_changes = {name: bound for name, bound in bounds.to_dict().items() if name in ALWAYS_SAVED}
     assert Bounds.from_dict(before_changes) == bounds
     for broken in ({}, {**bounds.to_dict(), "network": "tcp"}, {**bounds.to_dict(), "colour": "red"}):
         with pytest.raises(UsageError, match="invalid bounds of a Raft model"):

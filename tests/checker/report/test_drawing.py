@@ -6,10 +6,11 @@ from xml.etree import ElementTree
 
 from examples import lease_lock
 
-from raftproof import Network, System
+from raftproof import Network, System, always, check
 from raftproof.raft import Bounds
 from raftproof.report.counterexample_file import narrated
 from raftproof.report.drawing import Diagram, Shape
+from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
 from raftproof.report.svg import svg
 from raftproof.report.web.page import Page, to_json
@@ -60,3 +61,19 @@ def test_any_text_is_only_text_and_lines_do_not_overlap() -> None:
     (column,) = {text.get("x") for text in texts if "long" in text.text}
     baselines = [int(text.get("y")) for text in texts if text.get("x") == column]
     assert all(lower - upper >= 18 for upper, lower in pairwise(baselines))
+
+
+def shown_text(narration: Narration) -> str:
+    return " ".join(text.text for text in ElementTree.fromstring(svg(narration)).iter(TEXT))
+
+
+def test_a_file_names_the_property_if_no_step_is_at_fault() -> None:
+    system = lease_lock.lease_lock()
+    found = check(system, [always("Never True", lambda state: False, "process")]).counterexample
+    assert "Never True is violated" in shown_text(Narrator().counterexample(found))
+
+
+def test_a_file_names_the_property_if_the_title_of_the_note_does_not() -> None:
+    narration = narrated(lost_entry(), BOUNDS, WRONG_VOTE)
+    narration.steps[-1].notes[0].title = "Raft forbids this"
+    assert "Raft forbids this (Leader Completeness)" in shown_text(narration)

@@ -4,14 +4,19 @@ import json
 from dataclasses import replace
 from typing import Any
 
+import msgspec
 import pytest
 
 from raftproof import ModelError, Process, Send, Step, System, always, check, describe
 from raftproof.cli.main import main
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from raftproof.raft.properties.progress import MAX_ATTEMPTS, progress_property
+from raftproof.raft.suite import SUITE
+from raftproof.refinement.steps import Message
+from raftproof.report.commands.suite import exploration_line
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator
+from raftproof.report.narration.sentences import message_text
 from raftproof.report.steps_text import counterexample_text
 from raftproof.report.web.page import Page, to_json
 from raftproof.report.web.raft_explorer import RaftExplorer
@@ -125,3 +130,14 @@ def test_long_values_of_own_models_wrap_and_stay_whole() -> None:
 def test_one_state_is_not_plural() -> None:
     result = check(System([Verbose()]), [always("Never", lambda state: False)], mode="reference")
     assert "explored  1 state (" in describe(replace(result, states=1))
+
+
+def test_timeout_now_has_its_own_words() -> None:
+    message = msgspec.convert({"type": "TimeoutNow", "from": "s0", "to": "s1", "term": 1}, Message)
+    assert message_text(message) == "a request to take over leadership"
+
+
+def test_the_lines_of_the_suite_fit() -> None:
+    result = check(raft_system(Bounds(servers=1, terms=1, entries=0)), [])
+    for exploration in SUITE:
+        assert exploration.bounds.in_brief() in unwrapped(exploration_line(exploration, result))

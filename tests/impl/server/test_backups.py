@@ -20,7 +20,7 @@ from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ConfigurationError, ServerOptions, configuration_of
 from raftimpl.server.errors import DiskError
 from raftimpl.server.node.snapshotter import load_machine
-from raftimpl.server.storage.data_dir import Folder, restore_folder
+from raftimpl.server.storage.data_dir import DataDir, restore_folder
 from raftimpl.store.errors import RequestError
 from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put
@@ -62,7 +62,7 @@ def restored(backup: Path, options: ServerOptions, bump_revision: int = 0) -> Ma
     with backup.open("rb") as file:
         restore(file, options, bump_revision=bump_revision)
     configuration = configuration_of(options)
-    folder = Folder.create_or_open(configuration.data_dir, configuration.members)
+    folder = DataDir.create_or_open(configuration.data_dir, configuration.members)
     try:
         name = folder.durable.log.snapshot.content
         assert folder.durable == DurableState(1, None, Log((), Snapshot(1, 1, name)))

@@ -14,7 +14,7 @@ from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
 from raftimpl.server.config.limits import Limits
 from raftimpl.server.errors import RemovedError
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftimpl.server.transport.dialer import valid_urls
 from raftimpl.store.requests import Member, MemberChange, Put
 from raftproof.torture.processes.launcher import launch
@@ -191,7 +191,7 @@ async def test_a_cluster_with_a_leader_admits_no_stranger(cluster: Machines) -> 
     stranger = Member(7, 7, "s7", ("http://s7:1",))
     cluster.start(7, options_for("s7", "http://s7:1", ()))
     forged = replace(own, number=7, servers=(*own.servers, stranger))
-    Folder.create_or_open(Path("/data"), forged, MemoryFileSystem(cluster[7].disk.root)).close()
+    DataDir.create_or_open(Path("/data"), forged, MemoryFileSystem(cluster[7].disk.root)).close()
     await asyncio.sleep(10)
     assert not any(cluster.node(number).transport.is_connected(7) for number in (0, 1))
     cluster.kill(0)

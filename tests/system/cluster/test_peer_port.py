@@ -24,7 +24,7 @@ from raftimpl.core.types import (
 )
 from raftimpl.server.config.options import ServerOptions, id_of
 from raftimpl.server.node.node import Node
-from raftimpl.server.storage.data_dir import Folder, Members
+from raftimpl.server.storage.data_dir import DataDir, Members
 from raftimpl.server.storage.snapshots import snapshot_name
 from raftimpl.server.transport.dialer import Dialer
 from raftimpl.server.transport.protocol import VERSION, Handshake, decode_answer, read_frame, write_frame
@@ -93,7 +93,7 @@ def snapshot_after(index: int) -> tuple[bytes, bytes]:
 class FaultyMember:
     """The real member s3, but it sends false messages."""
 
-    def __init__(self, own: Members, folder: Folder) -> None:
+    def __init__(self, own: Members, folder: DataDir) -> None:
         self.dialer = Dialer(own, folder.publish_epochs, ())
         self.transport = TcpTransport(self.dialer, folder)
 
@@ -162,7 +162,7 @@ def test_a_member_that_sends_false_messages_does_not_stop_the_others(cluster: Ru
         Member(server, id_of(TOKEN, "member", NAMES[server]), NAMES[server], (urls[server],)) for server in range(3)
     ]
     own = Members(CLUSTER, 2, 3, tuple(members))
-    folder = Folder.create_or_open(tmp_path / "s3", own)
+    folder = DataDir.create_or_open(tmp_path / "s3", own)
 
     async def main() -> None:
         await FaultyMember(own, folder).send_all(cluster)

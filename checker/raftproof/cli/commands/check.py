@@ -33,8 +33,8 @@ from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
 from raftproof.report.commands.results import result_report
 from raftproof.report.commands.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
-from raftproof.report.text import counted
 from raftproof.tasks import LocalTasks, Tasks, tasks_on
+from raftproof.wording import counted
 
 MAX_WORKERS = 1_000
 MAX_PARTITIONS = 1_000

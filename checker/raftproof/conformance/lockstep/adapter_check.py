@@ -74,7 +74,7 @@ class WorkingCluster(NamedTuple):
     followers: list[str]
 
 
-class Proposal(NamedTuple):
+class ProposedEntry(NamedTuple):
     """A waiting message with a newly proposed entry, and the data of this entry."""
 
     sent: SentMessage
@@ -189,14 +189,14 @@ class Scripts:
             expect(written + sent <= effects, f"crash_after {effects}: {written} entries written, {sent} messages sent")
 
 
-def proposal(run: ScriptedRun, leader: str) -> Proposal:
+def proposal(run: ScriptedRun, leader: str) -> ProposedEntry:
     """Propose a value, and let the leader send it."""
     deliver_all(run)
     run.steps_of("propose", leader)
     run.steps_of("heartbeat", leader)
     for sent in run.messages.waiting:
         if isinstance(sent.message, AppendEntries) and sent.message.entries:
-            return Proposal(sent, sent.message.entries[-1].data)
+            return ProposedEntry(sent, sent.message.entries[-1].data)
     raise InconclusiveError("the leader sends no entry after propose and heartbeat")
 
 

@@ -35,6 +35,7 @@ from raftproof.conformance.trace.network import network_named
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.judgement import Judgement, Rejection
 from raftproof.model import Network
+from raftproof.wording import counted
 
 # The numbers of requests that a report shows at the two ends of a long schedule.
 SHOWN_FIRST = 10
@@ -168,7 +169,7 @@ def judge_adapter(
 
 def request_details(outcome: LockstepOutcome) -> dict[str, str]:
     recovery = f"and {outcome.recovery_requests:,} more to recover"
-    details = {"requests": f"{outcome.random_requests:,} in {outcome.runs} runs, {recovery}"}
+    details = {"requests": f"{outcome.random_requests:,} in {counted(outcome.runs, 'run')}, {recovery}"}
     for do, reason in outcome.unsupported.items():
         details[f"left out, because it is not supported: {do}"] = reason
     return details
@@ -209,7 +210,7 @@ def shrink_rejection(
     assert found.rejection is not None
     shrinker = ScheduleShrinker(lambda: plan.begin(adapter, found.seed), found.rejection.rule, plan.shrink_requests)
     run = shrinker.shrink(found.events)
-    details = {"found": f"{place}; shrunk in {shrinker.runs:,} runs"}
+    details = {"found": f"{place}; shrunk in {counted(shrinker.runs, 'run')}"}
     if run is None:
         details["repeated"] = "no, the same requests did not break the rule again: the adapter is not deterministic"
         run = found

@@ -47,7 +47,7 @@ class LockstepPlan:
     def __post_init__(self) -> None:
         allowed_conditions(self.allow)
         if not 1 <= self.servers <= MAX_SERVERS:
-            raise UsageError(f"servers must be from 1 to {MAX_SERVERS}, not {self.servers}")
+            raise UsageError(f"invalid servers {self.servers}: expected an integer from 1 to {MAX_SERVERS}")
         if self.steps < 1:
             raise UsageError(f"steps is too small: {self.steps}")
         if self.seed < 0:

@@ -15,20 +15,21 @@ from raftproof.engine.result import Event, GlobalState
 from raftproof.engine.semantics import Semantics
 from raftproof.model import Network
 from raftproof.model.networks import size
+from raftproof.wording import counted
 
 STATES_FACTOR = 4
 MIN_STATES = 1_000
-"""A search *has grown* if it has this factor more states than when last noted, plus this minimum."""
+"""A search *has grown* if its states exceed STATES_FACTOR * n + MIN_STATES, where n is the last recorded count."""
 
 LEVELS_FACTOR = 2
 MIN_LEVELS = 64
-"""It has grown too if the same is true of its depth."""
+"""It has also grown if its depth exceeds LEVELS_FACTOR * d + MIN_LEVELS, where d is the last recorded depth."""
 
 MAX_SUSPICIONS = 4
 """After this number of growths without a new combination, no loop is needed as evidence."""
 
 MAX_LOOPS = 300
-"""Loops of one path to try, the shortest first."""
+"""The maximum number of loops to try in one path, shortest first."""
 
 
 class GrowthDetector:
@@ -44,10 +45,10 @@ class GrowthDetector:
         self._depth = 0
         self.warning: str | None = None
 
-    def on_level(self, combinations: int, states: int, depth: int, fullest: Callable[[], list[Event]]) -> None:
+    def on_level(self, combinations: int, states: int, depth: int, path_to_fullest: Callable[[], list[Event]]) -> None:
         """Raise LimitError if only the network grows, unless the user has limited the states or the depth.
 
-        `fullest` returns the path to a state of this level with the most messages.
+        `path_to_fullest` returns the path to a state of this level with the most messages.
         """
         if self.warning or self._semantics.system.network is Network.DUPLICATING:
             return
@@ -58,7 +59,7 @@ class GrowthDetector:
             self._suspicions = 0
         elif has_grown:
             self._suspicions += 1
-            if self._is_growing(fullest()):
+            if self._is_growing(path_to_fullest()):
                 self._warn(combinations)
         else:
             return
@@ -67,8 +68,8 @@ class GrowthDetector:
         self._depth = depth
 
     def _warn(self, combinations: int) -> None:
-        noun = "combination" if combinations == 1 else "combinations"
-        self.warning = f"{combinations:,} {noun} of process states, messages still growing: bound your resends"
+        found = counted(combinations, "combination")
+        self.warning = f"{found} of process states, messages still growing: bound your resends"
         if self._limits.max_states is None and self._limits.max_depth is None:
             raise LimitError("growing network; give max_states or max_depth to explore further")
 
@@ -80,6 +81,7 @@ class GrowthDetector:
         if self._suspicions >= MAX_SUSPICIONS and sizes[-1] > max(early_sizes, default=0):
             return True  # queues can grow without any loop
         for start, end in islice(_growing_loops(states, sizes), MAX_LOOPS):
+            # Repeat the loop more often than there are messages, so that it cannot live on those sent before it.
             repeated = events[:end] + events[start:end] * (sizes[end] + 2)
             execution = Execution(self._semantics)
             if all(execution.take(event) for event in repeated):

@@ -1,8 +1,8 @@
 """Verifies a symmetry under every permutation, where the search has only tried some of them.
 
 The *orbit* of a call is the set of its permutations. If each call of an orbit gives the permuted result under the
-generators, it does so under all permutations. This costs as many calls as the orbit has, often far fewer than there are
-permutations.
+generators (a few permutations from which all others can be composed), it does so under all permutations. This costs as
+many calls as the orbit has, often far fewer than there are permutations.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -17,7 +17,7 @@ Call = tuple[Any, ...]
 """A pid, and the values that a function of the model gets."""
 
 
-class Comparison(NamedTuple):
+class PermutedCall(NamedTuple):
     """A call and its result, and the result of the same call under a permutation."""
 
     call: Call
@@ -51,14 +51,14 @@ class Orbits:
         def inputs_of(pid: int, state: Value) -> frozenset[Value]:
             return frozenset(execute_inputs(self._system.processes[pid], state))
 
-        for (pid, state), inputs, permutation, permuted in self._comparisons(calls, inputs_of):
+        for (pid, state), inputs, permutation, permuted in self._permuted_calls(calls, inputs_of):
             if permuted != {self._symmetry.value(input, permutation) for input in inputs}:
                 self._symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
 
     def verify_steps(self, calls: Iterable[Call]) -> None:
         # The scenario is shown only one of the steps that share a notice, so their permutations must share one too.
         notices: dict[tuple[Value, Permutation], Value] = {(None, each): None for each in self._symmetry.generators}
-        for (pid, before, input), first, permutation, second in self._comparisons(calls, self._step_and_notice):
+        for (pid, before, input), first, permutation, second in self._permuted_calls(calls, self._step_and_notice):
             step, notice = first
             permuted, permuted_notice = second
             if isinstance(step, Exception):
@@ -75,7 +75,7 @@ class Orbits:
             assert isinstance(step, Step)
             return ghost_after(self._system.scenario.observe(ghost, pid, before, input, step))
 
-        for (pid, _, input, _), ghost, permutation, permuted in self._comparisons(calls, observe):
+        for (pid, _, input, _), ghost, permutation, permuted in self._permuted_calls(calls, observe):
             if permuted != (None if ghost is None else self._symmetry.value(ghost, permutation)):
                 self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")
 
@@ -91,8 +91,8 @@ class Orbits:
         except Exception as error:  # a scenario need not be prepared for a delivery that never happens
             return error, None
 
-    def _comparisons(self, calls: Iterable[Call], result_of: Callable[..., Any]) -> Iterator[Comparison]:
-        """Yield a comparison for each call in the orbits of these calls, and each generator."""
+    def _permuted_calls(self, calls: Iterable[Call], result_of: Callable[..., Any]) -> Iterator[PermutedCall]:
+        """Yield each call in the orbits of `calls`, permuted by each generator."""
         done: set[Call] = set()
         for first in calls:
             if first in done:
@@ -106,5 +106,5 @@ class Orbits:
                     if permuted not in results:
                         results[permuted] = result_of(*permuted)
                         orbit.append(permuted)
-                    yield Comparison(call, results[call], permutation, results[permuted])
+                    yield PermutedCall(call, results[call], permutation, results[permuted])
             done.update(orbit)

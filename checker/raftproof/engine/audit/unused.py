@@ -1,14 +1,15 @@
 """Finds the inputs and messages that never had an effect: a misspelt name, a missing handler, too small a bound.
 
-A step has an effect if it changes the state of its process, sends a message or has an output. Values count by kind,
-because most protocols rightly ignore some messages of each kind, such as late ones.
+A step has an effect if it changes the state of its process, sends a message or has an output. Values are grouped
+by their label (see `label_of`). A group is reported only if none of its values had an effect, because most protocols
+rightly ignore some messages, such as late ones.
 """
 
 import dataclasses
 import enum
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from typing import Any
+from typing import Any, Literal, NamedTuple
 
 from msgspec import Struct
 from msgspec.structs import astuple
@@ -16,6 +17,14 @@ from msgspec.structs import astuple
 from raftproof.engine.result import Unused
 from raftproof.engine.semantics import Semantics, execute_step
 from raftproof.model import START, Deliver, Envelope, Step, Value
+
+
+class ValueGroup(NamedTuple):
+    """The inputs or messages with one label, for the processes of one class."""
+
+    process: str
+    role: Literal["input", "message"]
+    label: str
 
 
 class Usage:
@@ -28,37 +37,38 @@ class Usage:
         self, semantics: Semantics, states: Sequence[tuple[int, Value]], steps: Iterable[tuple[Any, ...]]
     ) -> None:
         self._processes = semantics.system.processes
-        self._offered: set[Unused] = set()
-        """The kinds of inputs that some state offers."""
+        self._offered: set[ValueGroup] = set()
+        """The groups of inputs that some state offers."""
         self._sent = set(semantics.initial_messages)
-        self._effective: set[Unused] = set()
-        """The kinds of inputs and messages that had an effect."""
+        self._effective: set[ValueGroup] = set()
+        """The groups of inputs and messages that had an effect."""
         self._states_after: dict[int, dict[Value, set[Value]]] = defaultdict(lambda: defaultdict(set))
-        """By pid and state: that state, and those to which the explored deliveries lead from it."""
+        """For each process and state: the state itself and its successors by explored deliveries."""
         for pid, state in states:
-            self._offered.update(self._kind(pid, input) for input in semantics.inputs(pid, state))
+            self._offered.update(self._group_of(pid, input) for input in semantics.inputs(pid, state))
             self._states_after[pid][state].add(state)
         for pid, before, input in steps:
             step = None if input is START else semantics.step(pid, before, input)
             if isinstance(step, Step) and has_effect(before, step):
-                self._effective.add(self._kind(pid, input))
+                self._effective.add(self._group_of(pid, input))
                 self._sent.update(semantics.envelopes(pid, step.sends))
                 if isinstance(input, Deliver):
                     self._states_after[pid][before].add(step.state)
 
     def unused(self, skips_deliveries: bool) -> tuple[Unused, ...]:
-        """Return the kinds without any effect.
+        """Return the groups without any effect.
 
-        Covering mode `skips_deliveries` that have the same effect as others. Then a kind in doubt is not reported.
+        `skips_deliveries` is true in covering mode, which skips a delivery that has the same effect as another one. A
+        group is then not reported if one of its messages may have been skipped.
         """
-        by_kind: dict[Unused, list[Envelope]] = {kind: [] for kind in self._offered}
+        by_group: dict[ValueGroup, list[Envelope]] = {group: [] for group in self._offered}
         for envelope in self._sent:
-            kind = self._kind(envelope.to, Deliver(envelope.sender, envelope.message))
-            by_kind.setdefault(kind, []).append(envelope)
+            group = self._group_of(envelope.to, Deliver(envelope.sender, envelope.message))
+            by_group.setdefault(group, []).append(envelope)
         return tuple(
-            kind
-            for kind in sorted(by_kind.keys() - self._effective)
-            if not (skips_deliveries and any(map(self._may_be_skipped, by_kind[kind])))
+            Unused(*group)
+            for group in sorted(by_group.keys() - self._effective)
+            if not (skips_deliveries and any(map(self._may_be_skipped, by_group[group])))
         )
 
     def _may_be_skipped(self, envelope: Envelope) -> bool:
@@ -70,19 +80,23 @@ class Usage:
                 return True
         return False
 
-    def _kind(self, pid: int, input: Value) -> Unused:
+    def _group_of(self, pid: int, input: Value) -> ValueGroup:
         process = type(self._processes[pid]).__name__
         if isinstance(input, Deliver):
-            return Unused(process, "message", kind_text(input.message))
-        return Unused(process, "input", kind_text(input))
+            return ValueGroup(process, "message", label_of(input.message))
+        return ValueGroup(process, "input", label_of(input))
 
 
 def has_effect(before: Value, step: Step) -> bool:
     return bool(step.sends or step.outputs) or step.state != before
 
 
-def kind_text(value: Any) -> str:
-    """Return the kind of a value: a string or an enum itself; otherwise its type, and a first field that is one."""
+def label_of(value: Any) -> str:
+    """Return a value without its data, as reports show it.
+
+    Strings and enums stay. Other values become their type, with the first field if that is a string or an enum:
+    `('put', 3)` becomes `('put', ...)`, and `Vote(term=2)` becomes `Vote`.
+    """
     if isinstance(value, enum.Enum):
         return f"{type(value).__name__}.{value.name}"
     if isinstance(value, str | bytes | None):
@@ -91,7 +105,7 @@ def kind_text(value: Any) -> str:
     if not (fields and isinstance(fields[0], str | enum.Enum)):
         return type(value).__name__
     name = "" if type(value) is tuple else type(value).__name__
-    return f"{name}({kind_text(fields[0])}{', ...' if len(fields) > 1 else ''})"
+    return f"{name}({label_of(fields[0])}{', ...' if len(fields) > 1 else ''})"
 
 
 def field_values(value: Any) -> Sequence[Any]:

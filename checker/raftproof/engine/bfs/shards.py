@@ -1,5 +1,8 @@
 """The visited states of one shard. `kernels` explains states, networks and shards.
 
+A state is one int64: the number of its combination in the high half (`state >> 32`), and the number of its network in
+the low half (`state & LOW_32`).
+
 These arrays take most of the memory of a search, so they grow carefully:
 
 - The lists of states and networks grow in place. numpy leaves that to the allocator, which moves pages instead of
@@ -82,7 +85,7 @@ class Shard:
         self._states[first : self.states].sort()
 
     def index(self) -> Array:
-        """Return the number of the state in each slot, for `find`. The search itself does not need this memory."""
+        """Return a map from hash slot to state number. It is built only for `find`, to save memory."""
         numbers = np.zeros(self._state_slots.size, np.int32)
         kernels.number_slots(self._states, self.states, self._state_slots, numbers)
         return numbers
@@ -123,6 +126,8 @@ class Shard:
     def _grow_in_place(self, array: Array) -> None:
         length = int(len(array) * LIST_GROWTH)
         self._afford((length - len(array)) * array[:1].nbytes)
+        # numpy refuses to resize an array that has other references, even this parameter. Only a view would be left
+        # dangling, and no view is kept across a call of `absorb`.
         array.resize((length, *array.shape[1:]), refcheck=False)
 
     def _larger_slots(self, slots: Array) -> Array:

@@ -1,4 +1,4 @@
-"""Starts a search in plain Python, and switches to machine code when that pays.
+"""Starts a search in plain Python, and switches to machine code when that saves time.
 
 A small search ends before numba could even be imported. A larger one loads the machine code from the cache. On a new
 machine, another process fills the cache while the search continues. The moment of the switch changes no result.
@@ -34,9 +34,9 @@ LOADED: set[str] = set()
 
 
 @contextmanager
-def interpreting(is_wanted: bool = True) -> Iterator[None]:
+def interpreting(enabled: bool = True) -> Iterator[None]:
     """Run the kernels in a block as plain Python."""
-    token = IS_INTERPRETED.set(is_wanted)
+    token = IS_INTERPRETED.set(enabled)
     try:
         with np.errstate(over="ignore"):  # hashes overflow on purpose
             yield
@@ -56,7 +56,7 @@ class Compilation:
 
     @contextmanager
     def running(self) -> Iterator[None]:
-        """Enclose the search."""
+        """Run a search in this block. Its time limit is paused until the switch to machine code."""
         will_switch = self._forced not in ("compiled", "interpreted") and self._mode not in LOADED
         if will_switch:
             self._budget.pause()
@@ -68,14 +68,14 @@ class Compilation:
 
     def advance(self) -> None:
         """Start the compiler, or switch to machine code, if that is due. Call it between two calls of kernels."""
-        spent = time.process_time() - self._start
-        if not IS_INTERPRETED.get() or self._forced == "interpreted" or spent < LOAD_AFTER_S:
+        cpu_time_s = time.process_time() - self._start
+        if not IS_INTERPRETED.get() or self._forced == "interpreted" or cpu_time_s < LOAD_AFTER_S:
             return
         # If the compiler has failed, or cannot start, the switch compiles in this process, which shows the error.
         compiler_has_ended = self._compiler is not None and self._compiler.poll() is not None
         if is_compiled(self._mode) or compiler_has_ended:
             self._switch()
-        elif self._compiler is None and spent >= COMPILE_AFTER_S:
+        elif self._compiler is None and cpu_time_s >= COMPILE_AFTER_S:
             if not self._budget.note(ANNOUNCEMENT):
                 logging.getLogger("raftproof").warning("raftproof: %s", ANNOUNCEMENT)
             self._compiler = start_compiler(self._mode)

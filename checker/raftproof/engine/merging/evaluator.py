@@ -34,10 +34,11 @@ class MergedEvaluator:
         reduced = tuple(map(self._reduced, nodes))
         if self.property.over == "cluster":
             return self._finds_in(reduced, self._reduced_ghost(ghost))
-        count = 1 if self.property.over == "process" else 2
-        return any(map(self._finds_in, permutations(reduced, count)))
+        arity = 1 if self.property.over == "process" else 2
+        return any(map(self._finds_in, permutations(reduced, arity)))
 
     def _compute_reduced(self, nodes: int) -> int:
+        """Return the number of the set with one node for each distinct view in set number `nodes`."""
         representative = self._evaluator.states.representative
         return self._node_sets.of({representative(node) for node in self._node_sets.values[nodes]})
 
@@ -49,6 +50,7 @@ class MergedEvaluator:
         return any(map(self._finds_at, product(*choices)))
 
     def _compute_finds_at(self, arguments: Numbers) -> bool:
+        """Evaluate the property on one choice of nodes."""
         self._tick()
         wanted = self.property.kind is Kind.SOMETIMES  # a witness is true, a violation false
         return self._evaluator.is_ever(wanted, arguments)

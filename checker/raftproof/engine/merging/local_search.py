@@ -45,7 +45,7 @@ class Arrivals:
         self.messages: set[int] = set()
 
 
-class Effect(NamedTuple):
+class PermutedStep(NamedTuple):
     """A step of the tables under a permutation."""
 
     step: int
@@ -54,7 +54,7 @@ class Effect(NamedTuple):
     """The scenario's notice of the step before the permutation, or NO_NOTICE."""
 
 
-class Outcome(NamedTuple):
+class AllowedResult(NamedTuple):
     """The result of an effect that the scenario allows."""
 
     node: int | None
@@ -66,8 +66,8 @@ class Outcome(NamedTuple):
 class NodeEffects(NamedTuple):
     """Everything that one node can do."""
 
-    of_inputs: list[Effect]
-    of_message: Callable[[int], Effect | None]
+    of_inputs: list[PermutedStep]
+    of_message: Callable[[int], PermutedStep | None]
     """Returns None for a message that the node defers."""
 
 
@@ -110,7 +110,7 @@ class LocalSearch:
         self.inboxes = Sets(tables.permuted_messages)
         self._summaries: Interner[Value] = Interner()
         self.permuted_summaries = Column(len(symmetry.permutations))
-        self._effect_with_outcome: dict[Outcome, Effect] = {}
+        self._effect_with_outcome: dict[AllowedResult, PermutedStep] = {}
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
         self.exits = cache(self._compute_exits)
@@ -131,7 +131,7 @@ class LocalSearch:
         arrivals: dict[tuple[int, int], Arrivals] = defaultdict(Arrivals)
         staying = arrivals[summary, ghost]
         staying.nodes.update(queue)
-        taken: set[Effect] = set()
+        taken: set[PermutedStep] = set()
         for node in queue:  # it grows during the loop
             require_small(queue)
             of_inputs, of_message = self._effects(node)
@@ -174,26 +174,26 @@ class LocalSearch:
         of_inputs = [self._effect(step, self._inverses[to_least]) for step in self._tables.input_steps(least)]
         return NodeEffects(of_inputs, of_message=cache(partial(self._deliver, least, to_least)))
 
-    def _deliver(self, least: int, to_least: int, message: int) -> Effect | None:
+    def _deliver(self, least: int, to_least: int, message: int) -> PermutedStep | None:
         envelope = self._tables.messages.values[self._tables.permuted_messages.array[message, to_least]]
         step = self._tables.step(least, Deliver(envelope.sender, envelope.message))
         return None if step == DISABLED else self._effect(step, self._inverses[to_least])
 
-    def _effect(self, step: int, permutation: int) -> Effect:
+    def _effect(self, step: int, permutation: int) -> PermutedStep:
         """Return the effect of a step. Steps without a notice share one if their outcome is the same."""
         self._tick()
-        effect = Effect(step, permutation, int(self._tables.step_rows.array[step, NOTICE]))
+        effect = PermutedStep(step, permutation, int(self._tables.step_rows.array[step, NOTICE]))
         if effect.notice != NO_NOTICE:
-            return effect  # the scenario may forbid it, so it must not be judged yet
+            return effect  # the scenario may forbid it, so no property may see it yet
         return self._effect_with_outcome.setdefault(self._compute_outcome(effect), effect)
 
-    def _compute_outcome(self, effect: Effect) -> Outcome:
-        """Judge an allowed step. Raises BrokenStepError."""
+    def _compute_outcome(self, effect: PermutedStep) -> AllowedResult:
+        """Evaluate the properties on an allowed step. Raises BrokenStepError."""
         tables = self._tables
         after, sends = tables.outcome(effect.step)
         stays = after == tables.befores.array[effect.step]
         node = None if stays else int(tables.permuted_nodes.array[after, effect.permutation])
-        return Outcome(node, tuple(tables.permuted_messages.array[sends, effect.permutation].tolist()))
+        return AllowedResult(node, tuple(tables.permuted_messages.array[sends, effect.permutation].tolist()))
 
     def _compute_ghost_after(self, ghost: int, notice: int, permutation: int) -> int:
         """Return the ghost after a permuted step. The notice is not permuted, so the ghost goes there and back."""

@@ -47,7 +47,7 @@ class MergedState(NamedTuple):
 class MergingSearch:
     """The `Engine` of mode "merging"."""
 
-    # A merged state is no set of real states, so these cannot be counted.
+    # A merged state may include unreachable states, so the real ones cannot be counted.
     all_states = None
     local_tuples = None
     stuck = None
@@ -259,8 +259,8 @@ class MergingSearch:
         return self.symmetry.is_used
 
     @property
-    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
-        return self._merged_monitor.judged_steps
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self._merged_monitor.evaluated_steps
 
     def fingerprints(self) -> bytes:
         return b""

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass
 from random import Random
 from typing import NamedTuple, TypeVar
 
-from raftproof.engine.behaviour import Execution, InputKinds, Taken
+from raftproof.engine.behaviour import Execution, InputKinds, TakenEvent
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import may_lose
 from raftproof.errors import UsageError
@@ -74,7 +74,7 @@ class SwarmProfile(NamedTuple):
     """The number of waiting messages to draw, of which the oldest is delivered."""
 
 
-class Proposal(NamedTuple):
+class ProposedEvent(NamedTuple):
     """An event that the scheduler would like to take. It may be impossible, or forbidden by the scenario."""
 
     event: Event
@@ -165,7 +165,7 @@ class Scheduler:
         self._heals_at = 0
         self._now = 0
 
-    def take(self) -> Taken | None:
+    def take(self) -> TakenEvent | None:
         """Take the next event of the walk; return None if no possible event was found."""
         self._now += 1
         self._update_partition()
@@ -189,7 +189,7 @@ class Scheduler:
     def _arrives(self, envelope: Envelope) -> bool:
         return self._side is None or self._side[envelope.to] == self._side[envelope.sender]
 
-    def _proposals(self) -> Iterator[Proposal]:
+    def _proposals(self) -> Iterator[ProposedEvent]:
         """Yield candidate events. The caller takes the first possible one, so code after a `yield` means it was not."""
         rng = self._rng
         pool = self._pool
@@ -202,12 +202,12 @@ class Scheduler:
             if not pool.waiting and pool.old:
                 yield from self._repeat()
 
-    def _repeat(self) -> Iterator[Proposal]:
+    def _repeat(self) -> Iterator[ProposedEvent]:
         envelope = self._rng.one_of(self._pool.old)
         if self._arrives(envelope):
-            yield Proposal(Event.delivery(envelope))
+            yield ProposedEvent(Event.delivery(envelope))
 
-    def _deliver(self) -> Iterator[Proposal]:
+    def _deliver(self) -> Iterator[ProposedEvent]:
         """Deliver or lose a waiting message; messages across a partition are lost."""
         position = self._pool.draw(self._rng, self._profile.draws)
         envelope = self._pool.waiting[position]
@@ -216,24 +216,24 @@ class Scheduler:
         if is_lost and self._loses_without_event:
             self._pool.gone(position, self._rng)
         elif is_lost and self._loses_by_event:
-            yield Proposal(Event.delivery(envelope, lost=True), position)
+            yield ProposedEvent(Event.delivery(envelope, lost=True), position)
         elif arrives:
-            yield Proposal(Event.delivery(envelope), position)
+            yield ProposedEvent(Event.delivery(envelope), position)
             if self._loses_without_event:  # do not retry it as a new message: something forbids it now
                 self._pool.gone(position, self._rng)
 
-    def _input(self) -> Iterator[Proposal]:
+    def _input(self) -> Iterator[ProposedEvent]:
         """Draw a process and a kind of input, then any input of that kind or the next in order."""
         choices = [
             (pid, kind, inputs)
             for pid, local in enumerate(self._execution.processes)
-            for kind, inputs in self._kinds.of(pid, local).items()
+            for kind, inputs in self._kinds.by_kind(pid, local).items()
         ]
         if choices:
             chosen = self._rng.weighted([self._rate(kind) for _, kind, _ in choices])
             pid, kind, inputs = choices[chosen]
-            yield Proposal(Event(pid, self._rng.one_of(inputs)))
-            yield Proposal(Event(pid, self._kinds.next(kind, inputs)))
+            yield ProposedEvent(Event(pid, self._rng.one_of(inputs)))
+            yield ProposedEvent(Event(pid, self._kinds.next(kind, inputs)))
 
     def _rate(self, kind: Value) -> float:
         """Return this walk's rate of a kind of input. It is drawn on first use: kinds are not known in advance."""
@@ -241,8 +241,8 @@ class Scheduler:
             self._rates[kind] = self._base_rates.get(kind, 1.0) * self._rng.one_of(RATE_FACTORS)
         return self._rates[kind]
 
-    def _record(self, taken: Taken, position: int | None) -> None:
+    def _record(self, taken: TakenEvent, position: int | None) -> None:
         if position is not None:
             self._pool.gone(position, self._rng)
-        self._kinds.taken(taken)
+        self._kinds.record(taken)
         self._pool.send(taken.move.envelopes, self._rng)

@@ -131,7 +131,7 @@ def simulate(
     bounds: dict[str, Any] | None = None,
     record: Record | None = None,
 ) -> Simulation:
-    """Walk through a system at random until the first violation; judge every state and step.
+    """Walk through a system at random until the first violation; check every state and step.
 
     Args:
         system: The model.
@@ -243,7 +243,7 @@ class RandomWalk:
         self._scheduler = Scheduler(semantics.system, self.execution, seed, faults, rates)
         self.broken = self.monitor.broken_by_start(semantics.first_steps)
         """The name of the violated property, if any."""
-        self.broken = self.broken or self.monitor.broken_by_state(self.execution.judged(), 0)
+        self.broken = self.broken or self.monitor.broken_by_state(self.execution.without_network(), 0)
 
     @property
     def is_at_its_end(self) -> bool:
@@ -251,7 +251,7 @@ class RandomWalk:
         return self.idle > MAX_IDLE_EVENTS
 
     def step(self) -> None:
-        """Take one event and judge it; set `broken` if it violates a property."""
+        """Take one event and check it; set `broken` if it violates a property."""
         taken = self._scheduler.take()
         if taken is None:
             self.idle = MAX_IDLE_EVENTS + 1
@@ -272,7 +272,7 @@ class RandomWalk:
                 self.record(pid, taken.before, input, taken.move.step)
             self.broken = self.monitor.broken_by_step(pid, taken.before, input, taken.move.step, depth)
         if self.broken is None:
-            self.broken = self.monitor.broken_by_state(self.execution.judged(), depth)
+            self.broken = self.monitor.broken_by_state(self.execution.without_network(), depth)
 
 
 class Simulator:
@@ -348,7 +348,7 @@ class Simulator:
             self._ended_early += 1
         self._met.update(walk.monitor.witness_depth.keys())
         if self._measure is not None:
-            for name, value in self._measure(walk.execution.judged()).items():
+            for name, value in self._measure(walk.execution.without_network()).items():
                 self._figures[name] = self._figures.get(name, Figure()).plus(Figure(total=value, greatest=value))
 
     def result(self, seed: int, steps: int, seconds: float, bounds: dict[str, Any]) -> Simulation:

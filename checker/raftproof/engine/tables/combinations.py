@@ -70,8 +70,8 @@ class Combinations:
     def fingerprints(self) -> bytes:
         """Return two uint64 for each combination: a hash, and the size of its orbit.
 
-        They serve to count combinations across searches, which number the same values differently. So the hash is
-        computed from the values, and is the least of the hashes of all permutations.
+        They are used to count the combinations of several searches, which number equal values differently. So the hash
+        is computed from the values, and is the least of the hashes of all permutations.
         """
         tables = self._tables
         node_hashes = stable_hashes(tables.nodes.values)
@@ -97,6 +97,7 @@ class Combinations:
         """Make room for one more combination and one more move."""
         count = len(self)
         if count >= len(self._rows):
+            # Without refcheck, the arrays may move in memory: a view such as `rows` is invalid after this.
             self._rows.resize((2 * len(self._rows), self._rows.shape[1]), refcheck=False)
             self._stabiliser_sizes.resize(len(self._rows), refcheck=False)
         if is_crowded(count, self._slots):

@@ -148,8 +148,8 @@ class CompiledSearch(ABC, Generic[Buffer]):
         return self.symmetry.is_used
 
     @property
-    def judged_steps(self) -> Collection[tuple[int, Value, Value]]:
-        return self.tables.monitor.judged_steps
+    def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
+        return self.tables.monitor.evaluated_steps
 
     @property
     def warning(self) -> str | None:

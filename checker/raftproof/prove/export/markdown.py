@@ -48,10 +48,10 @@ def specification_text(specification: Specification = RAFT) -> str:
         >>> specification_text().splitlines()[0]
         '# The specification of Raft'
     """
-    return "\n\n".join(Document(specification).blocks()) + "\n"
+    return "\n\n".join(MarkdownDocument(specification).blocks()) + "\n"
 
 
-class Document:
+class MarkdownDocument:
     """A specification as Markdown, in blocks that are separated by empty lines."""
 
     def __init__(self, specification: Specification) -> None:

@@ -40,6 +40,7 @@ from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, great
 from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER, sizes_overlap
 from raftproof.prove.results import Outcome, in_words, verdict_of
 from raftproof.verdict import Verdict
+from raftproof.wording import counted
 
 
 @dataclass(frozen=True)
@@ -239,7 +240,7 @@ def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums 
             verdict = "inconclusive"
             detail = f"Z3 does not know whether the rule has a value for every n ({unsure})"
     if pair is not None:
-        detail = f"of {counted(pair.servers)}, {pair.in_words()} are quorums"
+        detail = f"of {counted(pair.servers, 'server')}, {pair.in_words()} are quorums"
     elif verdict == "inconclusive":
         detail = f"{detail}; true for n <= {CHECKED_UP_TO:,}"
     return Outcome(wanted.name, wanted.meaning, wanted.source, verdict, time.perf_counter() - started, detail), pair
@@ -275,7 +276,3 @@ def smallest_without_empty(wanted: tuple[Requirement, ...], found: DisjointQuoru
         return None
     pairs = [smallest_executed(requirement, 1) for requirement in wanted]
     return min((pair for pair in pairs if pair), key=lambda pair: (pair.added, pair.servers), default=None)
-
-
-def counted(servers: int) -> str:
-    return f"{servers:,} server{'' if servers == 1 else 's'}"

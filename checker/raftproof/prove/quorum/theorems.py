@@ -15,7 +15,7 @@ from typing import Any
 
 import z3
 
-from raftproof.prove.queries import Argument, Finding, Query, Theorem, follow
+from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follow
 from raftproof.prove.quorum.symbolic_int import formula
 from raftproof.prove.results import Outcome, in_words
 from raftspec import quorum
@@ -224,9 +224,9 @@ def changed_by(servers: int, title: str, *cases: z3.BoolRef) -> Iterator[Query]:
     "For every odd n, n servers and the same with two more have disjoint quorums. For even n, they have none.",
     "Raft paper, section 6, Figure 10; thesis, section 4.1",
 )
-def two_servers_change() -> Finding:
+def two_servers_change() -> QueryResult:
     found = follow(two_servers_change_safely_if_even())
-    return Finding("proved", smallest_two_server_change()) if found.verdict == "proved" else found
+    return QueryResult("proved", smallest_two_server_change()) if found.verdict == "proved" else found
 
 
 def two_servers_change_safely_if_even() -> Iterator[Query]:
@@ -307,7 +307,7 @@ class OpaqueIndex:
     f"For n <= {MAX_EXECUTED_SERVERS} only, all indexes: enough servers hold the index, and too few a greater one.",
     "Raft paper, Figure 2, Rules for Servers: Leaders",
 )
-def greatest_index() -> Finding:
+def greatest_index() -> QueryResult:
     """Only the order of the indexes matters. With as many different indexes as servers, all orders occur."""
     for size in range(1, MAX_EXECUTED_SERVERS + 1):
         for ranks in product(range(size), repeat=size):
@@ -315,5 +315,5 @@ def greatest_index() -> Finding:
                 found: Any = quorum.greatest_index_held_by(needed, [OpaqueIndex(rank) for rank in ranks])  # type: ignore[misc]
                 held = [sum(rank >= index for rank in ranks) >= needed for index in (found.rank, found.rank + 1)]
                 if held != [True, False]:
-                    return Finding("refuted", f"indexes {list(ranks)}, quorum {needed}: {found.rank}")
-    return Finding("proved", f"executed on all orders of the indexes of 1 to {MAX_EXECUTED_SERVERS} servers")
+                    return QueryResult("refuted", f"indexes {list(ranks)}, quorum {needed}: {found.rank}")
+    return QueryResult("proved", f"executed on all orders of the indexes of 1 to {MAX_EXECUTED_SERVERS} servers")

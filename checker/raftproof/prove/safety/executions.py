@@ -32,7 +32,7 @@ class GuardError(Exception):
         self.position = position
 
 
-class Execution:
+class SpecExecution:
     """An execution: its steps, the current state, and the state before the last step."""
 
     def __init__(self, evaluator: Evaluator, initial: State, steps: Iterable[ActionStep] = ()) -> None:
@@ -112,14 +112,14 @@ USUAL_OPERATION = (
 """An execution that contains every action of the specification: three servers, of which one is removed."""
 
 
-def usual_operation(specification: Specification, when_appended: bool = False) -> Iterator[Execution]:
+def usual_operation(specification: Specification, when_appended: bool = False) -> Iterator[SpecExecution]:
     """Yield the execution USUAL_OPERATION after each of its steps.
 
     Raises GuardError if the specification disables a step.
     """
     universe = cluster(3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended)
     evaluator = Evaluator(specification, universe)
-    run = Execution(evaluator, evaluator.initial())
+    run = SpecExecution(evaluator, evaluator.initial())
     for step in USUAL_OPERATION:
         run.take(step)
         yield run

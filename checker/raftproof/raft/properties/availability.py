@@ -48,7 +48,7 @@ class UnfinishedError(Exception):
     """An exploration ended before it had an answer; the text says why."""
 
 
-class NonRaisingProcess(RaftProcess):
+class NonRaisingServer(RaftProcess):
     """A server that skips steps in which the core raises. Only broken variants have such steps."""
 
     def inputs(self, node: Node) -> Iterable[ModelInput]:
@@ -62,7 +62,7 @@ class NonRaisingProcess(RaftProcess):
             return DEFER
 
 
-class Survivor(NonRaisingProcess):
+class Survivor(NonRaisingServer):
     """A server after the failure, or FAILED. `bounds` are those of the run before."""
 
     def inputs(self, node: Node | None) -> Iterable[ModelInput]:

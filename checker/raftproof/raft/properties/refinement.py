@@ -58,7 +58,7 @@ class Observed(NamedTuple):
 
 
 def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
-    """Return what others can observe of a step in the model.
+    """Return the observable part of a step in the model.
 
     A crash within the step can lose a part of it. The lost part counts only if another server knows of it.
     """

@@ -6,7 +6,6 @@ from typing import Any, NamedTuple
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import DurableState
 from raftproof.engine import Counterexample
-from raftproof.raft.bounds import counted
 from raftproof.raft.fault_tolerance import Cell, Example, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
@@ -18,6 +17,7 @@ from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import step_lines
 from raftproof.verdict import Verdict
+from raftproof.wording import counted
 from raftspec.quorum import fault_tolerance
 
 LABELS = RaftLabels()
@@ -97,7 +97,7 @@ def answers_table(table: FailureTable, max_servers: int) -> str:
         if row.bounds.changes:
             survives = "any minority" if set(answers.values()) == {"yes"} else "not any minority"
         else:
-            survives = "nothing" if row.survives is None else counted(row.survives, "failure", "failures")
+            survives = "nothing" if row.survives is None else counted(row.survives, "failure")
         shown.add_row(str(servers), *(answers.get(failures, "") for failures in columns), survives)
     for servers in range(len(table.rows) + 1, max_servers + 1):  # a limit was reached before these sizes
         shown.add_row(str(servers), *("?" if failures <= servers else "" for failures in columns), "unknown")
@@ -140,7 +140,7 @@ def rule_of(row: FailureRow) -> str:
 
 
 def title_of(row: FailureRow, cell: Cell) -> str:
-    return f"{counted(row.bounds.servers, 'server', 'servers')}, {cell.failures} failed: {cell.answer}"
+    return f"{counted(row.bounds.servers, 'server')}, {cell.failures} failed: {cell.answer}"
 
 
 def example_lines(row: FailureRow, cell: Cell, example: Example) -> Iterator[str]:

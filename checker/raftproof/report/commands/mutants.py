@@ -50,12 +50,15 @@ def results_table(rows: Sequence[CheckedMutant]) -> str:
     for row in rows:
         result = row.result
         found = result.counterexample
+        verdict: str = result.verdict
+        if found and found.violated != row.mutant.violates:  # otherwise the row names the property already
+            verdict += f": {found.violated}"
         table.add_row(
             "✓" if row.is_as_expected else "✗",
             row.mutant.name,
             row.mutant.violates or HARMLESS,
             row.mutant.bounds.in_short(),
-            f"{result.verdict}: {found.violated}" if found else result.verdict,
+            verdict,
             str(found.length) if found else "",
             row.refused_at or "",
             f"{result.states:,}",

@@ -10,9 +10,9 @@ from raftproof.prove import DisjointQuorums, Outcome, RuleResult, WeightsResult,
 from raftproof.prove.quorum.rule_tolerance import Tolerance
 from raftproof.prove.quorum.weights import WeightedQuorums
 from raftproof.prove.results import in_words
-from raftproof.raft.bounds import counted
 from raftproof.report.commands.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
+from raftproof.wording import counted
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "inconclusive": "?"}
 
@@ -133,7 +133,7 @@ def rule_headline(result: RuleResult) -> str:
         rule = f"election quorums of {result.election} and commit quorums of {result.commit}"
     if result.counterexample:
         pair = result.counterexample
-        count = counted(pair.servers, "server", "servers")
+        count = counted(pair.servers, "server")
         return f"REFUTED: {rule} need not overlap; with {count}, {pair.in_words()} are disjoint."
     if result.verdict == "inconclusive":
         return f"INCONCLUSIVE: {rule} overlap for n <= {result.checked_up_to:,}; beyond that, Z3 does not know."
@@ -212,7 +212,7 @@ def weights_lines(result: WeightsResult) -> Iterator[str]:
     for kind, quorums in quorums_by_kind(result).items():
         yield minimal_quorums_line(kind, quorums, result.total)
     if result.verdict == "proved":
-        survived = counted(result.survives or 0, "failure", "failures")
+        survived = counted(result.survives or 0, "failure")
         yield f"It survives {survived} in the worst case; equal weights would survive {result.equal_weights_survive}."
 
 

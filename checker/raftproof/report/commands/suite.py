@@ -8,7 +8,8 @@ from raftproof.raft.labels import RaftLabels
 from raftproof.raft.suite import SUITE, Exploration
 from raftproof.raft.suite_results import SuiteResults, without_difference_witness
 from raftproof.report.document import result_document
-from raftproof.report.text import counted
+from raftproof.report.wrapping import wrapped_list
+from raftproof.wording import counted
 
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
@@ -28,7 +29,7 @@ def suite_title(suite: Sequence[Exploration]) -> str:
 
 
 def exploration_line(exploration: Exploration, result: Result | None) -> str:
-    """Return the line of an exploration that has ended. It has no result if its workers died."""
+    """Return the line of an exploration that has ended; long bounds wrap. It has no result if its workers died."""
     name = exploration.name.ljust(NAME_WIDTH)
     if result is None:
         return f"  ? {name}  its workers died"
@@ -37,7 +38,7 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
         return f"  ✗ {figures}  {result.counterexample.violated} is violated"
     verdict = without_difference_witness(result).verdict
     if verdict == "holds":
-        return f"  ✓ {figures}  {exploration.bounds.in_brief()}"
+        return "\n".join(wrapped_list(exploration.bounds.in_brief().split(", "), ",", f"  ✓ {figures}  "))
     return f"  ? {figures}  {verdict}: {result.limit or 'a situation that should occur never did'}"
 
 

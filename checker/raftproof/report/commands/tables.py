@@ -6,7 +6,7 @@ from rich.console import Console
 from rich.table import Column, Table
 
 WIDTH_IN_FILES = 160
-"""Columns for a table if stdout is not a terminal. Wrapped cells would break `grep`."""
+"""The maximum width of a table if stdout is not a terminal. Wrapped cells would break `grep`."""
 
 
 def plain_table(*columns: Column | str) -> Table:
@@ -23,4 +23,4 @@ def table_text(table: Table) -> str:
     console = Console() if sys.stdout.isatty() else Console(width=WIDTH_IN_FILES)
     with console.capture() as captured:
         console.print(table)
-    return captured.get().removesuffix("\n")
+    return "\n".join(line.rstrip() for line in captured.get().splitlines())

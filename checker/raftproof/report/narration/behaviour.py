@@ -8,7 +8,7 @@ from raftproof.engine import Counterexample, Event, GlobalState
 from raftproof.model import Envelope, Step
 
 
-class Transition(NamedTuple):
+class ExecutedEvent(NamedTuple):
     """An event with its result. If the message is lost, or the process raises `error`, there is no `step`."""
 
     before: GlobalState
@@ -19,7 +19,7 @@ class Transition(NamedTuple):
     error_location: str | None = None
 
 
-class SentMessage(NamedTuple):
+class SentEnvelope(NamedTuple):
     """A message, and the number of the step that sent it; 0 is the start."""
 
     envelope: Envelope
@@ -35,8 +35,8 @@ class Behaviour:
     def __init__(self, start: GlobalState, first_steps: Sequence[tuple[int, Step]] = ()) -> None:
         self.start = start
         self.first_steps = first_steps
-        self.transitions: list[Transition] = []
-        self.sent: list[SentMessage] = []
+        self.transitions: list[ExecutedEvent] = []
+        self.sent: list[SentEnvelope] = []
         self.received: list[int | None] = []  # for each transition, the number of its message
         self._numbers: dict[Envelope, list[int]] = defaultdict(list)
         self._arrived: set[int] = set()
@@ -50,9 +50,9 @@ class Behaviour:
         for number, (event, step) in enumerate(zip(found.events, found.steps, strict=True), 1):
             before = behaviour.state
             if number < len(found.states):
-                behaviour.append(Transition(before, event, step, found.states[number]))
+                behaviour.append(ExecutedEvent(before, event, step, found.states[number]))
             else:
-                behaviour.append(Transition(before, event, None, before, found.error, found.error_location))
+                behaviour.append(ExecutedEvent(before, event, None, before, found.error, found.error_location))
         return behaviour
 
     @property
@@ -73,7 +73,7 @@ class Behaviour:
         numbers = self._numbers[envelope]
         return next((number for number in numbers if number not in self._arrived), numbers[-1])
 
-    def append(self, transition: Transition) -> None:
+    def append(self, transition: ExecutedEvent) -> None:
         envelope = transition.event.envelope
         number = None
         if envelope is not None:
@@ -92,4 +92,4 @@ class Behaviour:
 
     def _send(self, envelope: Envelope, step: int) -> None:
         self._numbers[envelope].append(len(self.sent))
-        self.sent.append(SentMessage(envelope, step))
+        self.sent.append(SentEnvelope(envelope, step))

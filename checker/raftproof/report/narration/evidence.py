@@ -17,7 +17,7 @@ from raftproof.report.narration.records import COMMITTED_LANE, WHOLE_SERVER, Nar
 from raftspec import properties
 
 
-class Scene(NamedTuple):
+class FaultContext(NamedTuple):
     """The servers and the history after the faulty step, and the steps before it."""
 
     nodes: Sequence[Node]
@@ -47,54 +47,54 @@ def entry_name(entry: core.Entry) -> str:
     return f"the {command} of term {entry.term}"
 
 
-def two_leaders(scene: Scene) -> Evidence | None:
-    for (term, one), (other_term, other) in combinations(scene.history.elected, 2):
+def two_leaders(context: FaultContext) -> Evidence | None:
+    for (term, one), (other_term, other) in combinations(context.history.elected, 2):
         if term == other_term:
             return Evidence(f"s{one} and s{other} were both elected in term {term}.", [Place(one), Place(other)])
     return None
 
 
-def missing_entry(scene: Scene) -> Evidence | None:
+def missing_entry(context: FaultContext) -> Evidence | None:
     """Find the last committed entry that a later leader lacks: the earlier ones are often only no-ops."""
-    for index in range(len(scene.history.committed), 0, -1):
-        committed = scene.history.committed[index - 1]
-        for node in filter(is_leader, scene.nodes):
+    for index in range(len(context.history.committed), 0, -1):
+        committed = context.history.committed[index - 1]
+        for node in filter(is_leader, context.nodes):
             leader = node.server
             log = log_of(node)
             own = log[index - 1] if index <= len(log) else None
             if leader.current_term >= committed.term and own != committed.entry:
                 text = (
-                    f"{scene.committed_text(index)} s{leader.id}, the leader of term {leader.current_term}, "
+                    f"{context.committed_text(index)} s{leader.id}, the leader of term {leader.current_term}, "
                     f"has {entry_name(own) if own else 'nothing'} there."
                 )
                 return Evidence(text, [Place(COMMITTED_LANE, index), Place(leader.id, index if own else WHOLE_SERVER)])
     return None
 
 
-def entry_on_too_few_disks(scene: Scene) -> Evidence | None:
-    disks = [entries_on_disk(node) for node in scene.nodes]
+def entry_on_too_few_disks(context: FaultContext) -> Evidence | None:
+    disks = [entries_on_disk(node) for node in context.nodes]
     holders = {
         index: [pid for pid, disk in enumerate(disks) if disk[index - 1 : index] == (committed.entry,)]
-        for index, committed in enumerate(scene.history.committed, 1)
+        for index, committed in enumerate(context.history.committed, 1)
     }
     index = min(holders, key=lambda index: len(holders[index]))
     names = " and ".join(f"s{pid}" for pid in holders[index])
     where = f"It is on the disk of {names} only." if names else "It is on no disk."
-    return Evidence(f"{scene.committed_text(index)} {where}", [Place(COMMITTED_LANE, index)])
+    return Evidence(f"{context.committed_text(index)} {where}", [Place(COMMITTED_LANE, index)])
 
 
-def other_entry_applied(scene: Scene) -> Evidence | None:
-    for node in scene.nodes:
+def other_entry_applied(context: FaultContext) -> Evidence | None:
+    for node in context.nodes:
         pid = node.server.id
-        for index, (own, committed) in enumerate(zip(node.applied, scene.history.committed, strict=False), 1):
+        for index, (own, committed) in enumerate(zip(node.applied, context.history.committed, strict=False), 1):
             if own != committed.entry:
-                text = f"{scene.committed_text(index)} s{pid} applies {entry_name(own)} there."
+                text = f"{context.committed_text(index)} s{pid} applies {entry_name(own)} there."
                 return Evidence(text, [Place(COMMITTED_LANE, index), Place(pid, index)])
     return None
 
 
-def different_logs(scene: Scene) -> Evidence | None:
-    logs = [log_of(node) for node in scene.nodes]
+def different_logs(context: FaultContext) -> Evidence | None:
+    logs = [log_of(node) for node in context.nodes]
     for one, other in combinations(range(len(logs)), 2):
         if not log_matching(logs[one], logs[other]):
             pairs = zip(logs[one], logs[other], strict=False)
@@ -104,19 +104,19 @@ def different_logs(scene: Scene) -> Evidence | None:
     return None
 
 
-def stale_read(scene: Scene) -> Evidence | None:
-    for read in scene.history.reads:
+def stale_read(context: FaultContext) -> Evidence | None:
+    for read in context.history.reads:
         index = read.committed_before
         if read.answered_from is not None and read.answered_from < index:
             text = (
-                f"Entry {index} was committed in step {scene.commit_step(index)}, before read {read.number} began. "
+                f"Entry {index} was committed in step {context.commit_step(index)}, before read {read.number} began. "
                 "The answer does not include it."
             )
             return Evidence(text, [Place(COMMITTED_LANE, index)])
     return None
 
 
-EVIDENCE: dict[str, Callable[[Scene], Evidence | None]] = {
+EVIDENCE: dict[str, Callable[[FaultContext], Evidence | None]] = {
     properties.ELECTION_SAFETY.name: two_leaders,
     properties.LEADER_COMPLETENESS.name: missing_entry,
     properties.STATE_MACHINE_SAFETY.name: other_entry_applied,

@@ -10,7 +10,7 @@ from raftproof.errors import ModelError
 from raftproof.model import START, Kind, Property, Step
 from raftproof.model.properties import RAISED
 from raftproof.report.labels import Labels, PlainLabels, differences, fields_of, input_text
-from raftproof.report.narration.behaviour import Behaviour, SentMessage, Transition
+from raftproof.report.narration.behaviour import Behaviour, ExecutedEvent, SentEnvelope
 from raftproof.report.narration.records import NarratedStep, Narration, Note, ShownMessage, ShownState
 
 Draw = Callable[[Any], str | Mapping[str, Any]]
@@ -69,7 +69,7 @@ class Narrator:
         self.add_verdict(narration, found.length)
         return narration
 
-    def step(self, transition: Transition, message: int | None, earlier: Sequence[NarratedStep]) -> NarratedStep:
+    def step(self, transition: ExecutedEvent, message: int | None, earlier: Sequence[NarratedStep]) -> NarratedStep:
         """Narrate a transition that receives message number `message`, and follows the steps `earlier`."""
         event = transition.event
         state = transition.after.processes[event.pid]
@@ -111,7 +111,7 @@ class Narrator:
             narration.steps.append(self.step(transition, message, narration.steps))
         return narration
 
-    def _effects(self, transition: Transition) -> list[str]:
+    def _effects(self, transition: ExecutedEvent) -> list[str]:
         if transition.step is None:
             return []
         effects = self.labels.sends(transition.step.sends)
@@ -120,7 +120,7 @@ class Narrator:
                 effects.append(f"{path}: {self.labels.value(old)} → {self.labels.value(new)}")
         return effects
 
-    def _notes(self, transition: Transition, earlier: Sequence[NarratedStep]) -> Iterator[Note]:
+    def _notes(self, transition: ExecutedEvent, earlier: Sequence[NarratedStep]) -> Iterator[Note]:
         for invariant in self.invariants:
             note = note_if_false(invariant, arguments_after(invariant, transition))
             if note is not None:
@@ -145,11 +145,11 @@ class Narrator:
         fields = {name: self.text(value) for name, value in self.values(state).items()}
         return ShownState("process", term=0, fields=fields)
 
-    def message(self, sent: SentMessage) -> ShownMessage:
+    def message(self, sent: SentEnvelope) -> ShownMessage:
         to, sender, message = sent.envelope
         return ShownMessage(sender, to, sent.step, term=1, text=self.labels.value(message))
 
-    def add_details(self, told: NarratedStep, transition: Transition) -> None:
+    def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
         """Improve a step, for example by a better sentence."""
 
     def add_evidence(self, note: Note, state: GlobalState, earlier: Sequence[NarratedStep]) -> None:
@@ -173,7 +173,7 @@ def ending_of(found: Counterexample) -> str:
 
 def breaks(name: str, explanation: str | None, source: str) -> Note:
     """Return the note that a step breaks a property. Without an explanation, it quotes the property's source."""
-    requirement = f"The property says: {source}" if source else ""
+    requirement = f"The property says “{source}”" if source else ""
     return Note(name, f"This step breaks {name}", explanation or requirement)
 
 
@@ -190,7 +190,7 @@ def arguments_at_start(invariant: Property, behaviour: Behaviour) -> list[Argume
     return list(ARGUMENTS[invariant.over](behaviour.start))
 
 
-def arguments_after(invariant: Property, transition: Transition) -> list[Arguments]:
+def arguments_after(invariant: Property, transition: ExecutedEvent) -> list[Arguments]:
     """Return the calls that decide whether a transition breaks an invariant. One that was false already has none."""
     if invariant.over == "step":
         pid, input, _ = transition.event

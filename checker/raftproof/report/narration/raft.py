@@ -21,8 +21,8 @@ from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import History
 from raftproof.refinement.steps import Message, TraceStep
-from raftproof.report.narration.behaviour import SentMessage, Transition
-from raftproof.report.narration.evidence import EVIDENCE, Scene
+from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
+from raftproof.report.narration.evidence import EVIDENCE, FaultContext
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import (
     Cause,
@@ -88,7 +88,7 @@ class RaftNarrator(Narrator):
             commit=server.commit_index,
         )
 
-    def message(self, sent: SentMessage) -> ShownMessage:
+    def message(self, sent: SentEnvelope) -> ShownMessage:
         to, sender, _ = sent.envelope
         message = cast(core.Message, sent.envelope.message)
         record = trace.message_record(self._names, sender, to, message)
@@ -98,7 +98,7 @@ class RaftNarrator(Narrator):
             return ShownMessage(sender, to, sent.step, term=0, text=LABELS.value(message))
         return ShownMessage(sender, to, sent.step, message.term, f"{text} (term {message.term})")
 
-    def add_details(self, told: NarratedStep, transition: Transition) -> None:
+    def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
         history = cast(History, transition.after.ghost)
         told.committed = tuple(shown_entry(each.entry) for each in history.committed)
         if transition.step is None:
@@ -129,8 +129,8 @@ class RaftNarrator(Narrator):
             note.title = "Raft forbids this"
             note.text = FALSE_GUARD.sub(r"\g<action> requires that \g<guard>", note.text) + "."
         elif note.property in EVIDENCE:
-            scene = Scene(cast(Sequence[Node], state.processes), cast(History, state.ghost), earlier)
-            evidence = EVIDENCE[note.property](scene)
+            context = FaultContext(cast(Sequence[Node], state.processes), cast(History, state.ghost), earlier)
+            evidence = EVIDENCE[note.property](context)
             if evidence is not None:
                 note.text = evidence.text
                 note.places = evidence.places

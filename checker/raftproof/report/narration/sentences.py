@@ -2,6 +2,9 @@
 
 A sentence says the effect of a step ("votes for s1"), not its input ("receives RequestVote"). It is derived from the
 states and the answers, never from the rules, so it is also true of a wrong implementation.
+
+The sentences for inputs of the model, such as a crash, a read or a leadership transfer, are INPUT_TEXTS in
+`raftproof.raft.labels`: properties quote them too, and may not import this package.
 """
 
 from raftproof.refinement import steps as trace
@@ -33,6 +36,8 @@ def message_text(message: trace.Message) -> str:  # noqa: C901 - one case for ea
             return "a refusal"
         case trace.InstallSnapshot():
             return f"a snapshot up to entry {message.index}"
+        case trace.TimeoutNow():
+            return "a request to take over leadership"
         case trace.Other() if message.what:
             return f"a {message.what} message"
     return f"a {type(message).__name__} message"

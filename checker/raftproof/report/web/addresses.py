@@ -7,7 +7,7 @@ message 5, and "x5" its loss. Messages are numbered in the order of sending.
 from raftproof.engine import Event
 from raftproof.engine.semantics import Semantics, describe
 from raftproof.errors import UsageError
-from raftproof.report.narration.behaviour import Behaviour, Transition
+from raftproof.report.narration.behaviour import Behaviour, ExecutedEvent
 
 
 class Cursor:
@@ -24,7 +24,7 @@ class Cursor:
     def address(self) -> str:
         return ".".join(self.ids)
 
-    def options(self) -> dict[str, Transition]:
+    def options(self) -> dict[str, ExecutedEvent]:
         """Return the possible steps by their ids."""
         if self.behaviour.has_raised:
             return {}
@@ -33,7 +33,7 @@ class Cursor:
         for successor in self._semantics.successors(before):
             error = describe(successor.error) if successor.error else None
             after = successor.state or before
-            options[self._id_of(successor.event)] = Transition(before, successor.event, successor.step, after, error)
+            options[self._id_of(successor.event)] = ExecutedEvent(before, successor.event, successor.step, after, error)
         return options
 
     def take(self, id: str) -> None:

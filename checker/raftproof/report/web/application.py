@@ -25,7 +25,7 @@ MAX_REQUEST_BYTES = 10_000
 HEADERS = {"Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-store"}
 
 
-class Question(msgspec.Struct):
+class PageRequest(msgspec.Struct):
     """A request for the page of an address; with a `condition`, for a way from there."""
 
     address: Annotated[str, msgspec.Meta(max_length=4_000)]
@@ -55,7 +55,7 @@ class ExplorerServer(uvicorn.Server):
         if "transfer-encoding" in request.headers or int(request.headers.get("content-length", 0)) > MAX_REQUEST_BYTES:
             return PlainTextResponse(f"expected a request of at most {MAX_REQUEST_BYTES:,} bytes", 413)
         try:
-            question = msgspec.json.decode(await request.body(), type=Question)
+            question = msgspec.json.decode(await request.body(), type=PageRequest)
             self._questions += 1
             number = self._questions
             async with self._lock:
@@ -63,7 +63,7 @@ class ExplorerServer(uvicorn.Server):
         except (RaftproofError, msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return PlainTextResponse(str(error), 400)
 
-    def _answer(self, explorer: Explorer, question: Question, number: int) -> Response:
+    def _answer(self, explorer: Explorer, question: PageRequest, number: int) -> Response:
         def on_progress(progress: Progress) -> None:
             if self.should_exit or number != self._questions:
                 raise LimitError("stopped")

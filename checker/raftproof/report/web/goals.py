@@ -17,8 +17,8 @@ from raftproof.model import START, Network, NoticingScenario, Property, Scenario
 from raftproof.model.networks import in_flight
 from raftproof.model.system import is_hashable, noticing
 from raftproof.report.narration.narrator import arguments_after, note_if_false
-from raftproof.report.text import counted
 from raftproof.report.web.system_explorer import Explorer
+from raftproof.wording import counted
 
 QUICK_STATES = 50_000
 """The limit of the first exact search."""
@@ -65,7 +65,7 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progre
 
     A way to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
     """
-    condition = Condition(explorer, " ".join(text.split()))
+    condition = GoalCondition(explorer, " ".join(text.split()))
     behaviour = explorer.cursor(address).behaviour
     name = f"“{condition.name}”"
     never = condition.never
@@ -75,8 +75,8 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progre
         if behaviour.transitions and note_if_false(never, arguments_after(never, behaviour.transitions[-1])):
             return Way(f"{name}: true of the last step already.")
         # A resumed system starts by sending the messages in flight, which is not a real step.
-        is_false = never.judge
-        never = replace(never, judge=lambda before, input, step: input is START or is_false(before, input, step))
+        is_false = never.function
+        never = replace(never, function=lambda before, input, step: input is START or is_false(before, input, step))
     result = search(resumed(explorer.semantics.system, behaviour.state), never, progress)
     found = result.counterexample
     if found:
@@ -107,20 +107,20 @@ def search(system: System, never: Property, progress: Callable[[Progress], None]
     return shortest if shortest.counterexample else result
 
 
-class Condition:
+class GoalCondition:
     """A named condition, or comparisons joined by "and" and "or". `never` is the invariant that it is never true."""
 
     def __init__(self, explorer: Explorer, text: str) -> None:
         self._narrator = explorer.narrator
-        self._cases: list[list[Comparison]] = []  # the condition is true if all comparisons of one case are
-        self.comparisons: list[Comparison] = []
+        self._cases: list[list[ValueTest]] = []  # the condition is true if all comparisons of one case are
+        self.comparisons: list[ValueTest] = []
         for name, never in explorer.goals().items():
             if name.lower() == explorer.comparison(text).lower():
                 self.name = name
                 self.never = never
                 return
         for case in text.split(" or "):
-            self._cases.append([Comparison(explorer, part) for part in case.split(" and ")])
+            self._cases.append([ValueTest(explorer, part) for part in case.split(" and ")])
             self.comparisons += self._cases[-1]
         self._wanted = {field.name for part in self.comparisons for field in part.fields.values()}
         self.name = text
@@ -142,7 +142,7 @@ class Condition:
         return not any(all(holds[part] for part in case) for case in self._cases)
 
 
-class Comparison:
+class ValueTest:
     """A value of a process, compared with another one, with a literal of Python, or with a word. Raises UsageError."""
 
     def __init__(self, explorer: Explorer, phrase: str) -> None:

@@ -10,9 +10,9 @@ from raftproof.engine.semantics import Semantics
 from raftproof.model import Kind, Property, System
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import NarratedStep
-from raftproof.report.text import counted
 from raftproof.report.web.addresses import Cursor
 from raftproof.report.web.page import Page
+from raftproof.wording import counted
 
 
 class Explorer:
@@ -76,4 +76,4 @@ def order_of_option(step: NarratedStep) -> tuple[int, bool, int]:
 
 
 def never(witness: Property) -> Property:
-    return replace(witness, kind=Kind.ALWAYS, judge=lambda *seen: not witness.says(*seen))
+    return replace(witness, kind=Kind.ALWAYS, function=lambda *seen: not witness.says(*seen))

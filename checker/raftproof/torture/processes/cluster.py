@@ -1,6 +1,6 @@
 """A cluster of real server processes on this machine, with the means to disturb it.
 
-Each server is told that the others are at the ports of proxies, one for each direction. So a link can be cut or slowed
+Each server reaches the others through proxies, one for each direction. So a link can be cut or slowed
 without the rights to change a firewall.
 """
 
@@ -19,7 +19,7 @@ from typing import Any, NamedTuple
 from raftimpl.server.config.options import configuration_of, options_of
 from raftimpl.server.node.snapshotter import machine_from_disk
 from raftimpl.server.process import EXIT_UNUSABLE
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftimpl.server.storage.wal import decode_position
 from raftimpl.store.machine import Machine
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, poll_until_gone
@@ -107,7 +107,7 @@ class RealCluster(Gateway):
 
     def _machine(self, server: int) -> Machine:
         configuration = configuration_of(options_of(self.options(server), "options"))
-        folder = Folder.create_or_open(self.data_of(server), configuration.members)
+        folder = DataDir.create_or_open(self.data_of(server), configuration.members)
         try:
             return machine_from_disk(folder, folder.durable.log.last_index)
         finally:
@@ -269,7 +269,7 @@ class RealCluster(Gateway):
         """Replace a server that is down by a new member with an empty disk. Retry while other faults prevent it."""
         url = local_url(self._peer_ports[server])
         while True:
-            # A request without a response may have taken effect, so only the list of members says what is left to do.
+            # A request without a response may have taken effect, so only the list of members shows the remaining steps.
             leader = await self.leader()
             listed = None if leader is None else await self.ask(leader, "cluster/member/list", 2)
             if leader is not None and listed:

@@ -1,4 +1,9 @@
-"""The faults of a simulated cluster. Each is a coroutine that starts the fault, waits, and ends it."""
+"""The faults of a simulated cluster. Each is a coroutine that starts the fault, waits, and ends it.
+
+To add a fault, write its coroutine and list it in FAULT_KINDS, at the end of this file. A fault may still be active
+when the faults of a run end, so `VirtualCluster.heal` must reset any setting that it changes. See "Add a fault" in
+docs/guides/torture.md.
+"""
 
 import asyncio
 from contextlib import suppress

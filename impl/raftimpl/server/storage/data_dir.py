@@ -119,7 +119,7 @@ class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "
         return Epochs(self.count + 1, records, False, (*kept, epoch)[-MAX_EPOCHS:])
 
 
-class Folder:
+class DataDir:
     """A `Disk` (see `raftimpl.server.node.interfaces`) in a data folder. All methods but `append` may take long.
 
     Syncs and snapshots have separate threads, so that neither waits for the other. After any error, all further calls
@@ -168,7 +168,7 @@ class Folder:
         self._storing = files.system.threads(4, "snapshots")
 
     @classmethod
-    def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "Folder":
+    def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "DataDir":
         """Open a server's data folder, or create it. A new folder records the `members`.
 
         Raises DiskError if the folder is in use, belongs to another server, or has lost fsynced data, and for any error
@@ -431,7 +431,7 @@ def is_new_folder(path: Path, system: SystemCalls) -> bool:
 def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members | None:
     """Return the members in the file `identity`; None for a new folder, and for one of an earlier version.
 
-    Also None if the file cannot be read: `Folder.create_or_open` will report that.
+    Also None if the file cannot be read: `DataDir.create_or_open` will report that.
     """
     try:
         owner = Files(system).read_json(path / IDENTITY, Owner)

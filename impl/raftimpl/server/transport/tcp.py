@@ -33,7 +33,7 @@ from raftimpl.server.logs import logger
 from raftimpl.server.membership import MAX_READ_ELECTION_TIMEOUTS, Roster
 from raftimpl.server.node.interfaces import Receiver
 from raftimpl.server.node.snapshotter import load_machine
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftimpl.server.storage.files import CHUNK_BYTES
 from raftimpl.server.storage.snapshots import snapshot_index
 from raftimpl.server.transport import admission, protocol
@@ -136,7 +136,7 @@ class TcpTransport:
     roster: Roster
 
     def __init__(
-        self, dialer: Dialer, folder: Folder, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
+        self, dialer: Dialer, folder: DataDir, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
     ) -> None:
         self._dialer = dialer
         self._folder = folder

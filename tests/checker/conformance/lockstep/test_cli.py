@@ -95,7 +95,7 @@ def test_a_bad_file(text: str | None, complaint: str, tmp_path: Path, capsys: py
     ("arguments", "complaint"),
     [
         (["--network", "tcp"], "unknown network 'tcp': expected one of duplicating, unordered, fifo"),
-        (["--servers", "99"], "servers must be from 1 to 9, not 99"),
+        (["--servers", "99"], "invalid servers 99: expected an integer from 1 to 9"),
         (["--steps", "0"], "steps is too small: 0"),
     ],
 )

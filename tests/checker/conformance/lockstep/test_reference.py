@@ -121,8 +121,8 @@ def test_calm_ends_when_all_know_of_a_new_entry() -> None:
 @pytest.mark.parametrize(
     ("plan", "fault"),
     [
-        ({"servers": 0}, "servers must be from 1 to 9, not 0"),
-        ({"servers": 10}, "servers must be from 1 to 9, not 10"),
+        ({"servers": 0}, "invalid servers 0: expected an integer from 1 to 9"),
+        ({"servers": 10}, "invalid servers 10: expected an integer from 1 to 9"),
         ({"steps": 0}, "steps is too small: 0"),
         ({"seed": -1}, "seed is too small: -1"),
         ({"runs": 0}, "runs is too small: 0"),

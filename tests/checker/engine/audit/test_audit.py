@@ -21,7 +21,7 @@ from raftproof import (
     describe,
 )
 from raftproof.engine import Unused
-from raftproof.engine.audit.unused import kind_text
+from raftproof.engine.audit.unused import label_of
 from raftproof.engine.covering import search
 from raftproof.errors import ModelError
 from raftproof.model.system import noticing
@@ -250,7 +250,7 @@ class Vote:
 
 
 def test_values_count_by_kind() -> None:
-    kinds = map(kind_text, ["stop", ("vote", 3), Tagged(Phase.PREPARE, 3), Vote(3), 3])
+    kinds = map(label_of, ["stop", ("vote", 3), Tagged(Phase.PREPARE, 3), Vote(3), 3])
     assert list(kinds) == ["'stop'", "('vote', ...)", "Tagged(Phase.PREPARE, ...)", "Vote", "int"]
 
 

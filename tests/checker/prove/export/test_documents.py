@@ -10,7 +10,7 @@ import pytest
 from raftproof.errors import UsageError
 from raftproof.prove.export import specification_text, tla_config, tla_module
 from raftproof.prove.export.contents import argument_names, definitions, groups, variables
-from raftproof.prove.export.markdown import Document
+from raftproof.prove.export.markdown import MarkdownDocument
 from raftproof.prove.export.tla import Module, camel_case
 from raftspec.logic import (
     BOOLEAN,
@@ -69,7 +69,7 @@ def test_nothing_is_lost(write: Callable[[Specification], str]) -> None:
 
 
 WRITERS: list[Callable[[Action], Iterable[object]]] = [
-    Document(RAFT).action,
+    MarkdownDocument(RAFT).action,
     Module(RAFT, "Raft").action,
 ]
 

@@ -9,7 +9,7 @@ import pytest
 import z3
 
 from raftproof.prove.safety import symbolic
-from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, Execution
+from raftproof.prove.safety.executions import ALL, FEWER, ActionStep, SpecExecution
 from raftproof.prove.safety.finite import OF_ENTRIES, Finite, UniverseSize, state_propositions
 from raftproof.prove.safety.symbolic import Scope
 from raftspec.logic import Function, Kind, Sort
@@ -69,7 +69,7 @@ def changed(state: State, random: Random) -> State:
     return {**state, function.name: values if value == EVALUATOR.default(function) else {**values, point: value}}
 
 
-def runs(seed: int, length: int) -> Iterator[Execution]:
+def runs(seed: int, length: int) -> Iterator[SpecExecution]:
     yield from Walker(EVALUATOR, guided=0.9).walk(Random(seed), length)
 
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 from raftimpl.core.types import Configuration
 from raftimpl.server.membership import Roster
-from raftimpl.server.storage.data_dir import Folder, Members
+from raftimpl.server.storage.data_dir import DataDir, Members
 from raftimpl.server.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.store.requests import Member
 
@@ -16,8 +16,8 @@ def members(cluster: int = 7, member: int = 1) -> Members:
 
 def opened(
     path: Path, cluster: int = 7, member: int = 1, system: SystemCalls = SYSTEM_CALLS, segment_bytes: int = 16 << 20
-) -> Folder:
-    folder = Folder.create_or_open(path, members(cluster, member), system)
+) -> DataDir:
+    folder = DataDir.create_or_open(path, members(cluster, member), system)
     folder._log.segment_bytes = segment_bytes
     return folder
 

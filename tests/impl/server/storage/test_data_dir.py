@@ -21,7 +21,7 @@ from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Ma
 from raftimpl.server.errors import DiskError, MissingSnapshotError
 from raftimpl.server.node.interfaces import Disk
 from raftimpl.server.node.snapshotter import load_machine
-from raftimpl.server.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, Epochs, Folder
+from raftimpl.server.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, DataDir, Epochs
 from raftimpl.server.storage.files import Files
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.server.storage.folders import opened
@@ -32,7 +32,7 @@ def entry(index: int, command: bytes = b"x") -> Persist:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Iterator[Folder]:
+def folder(tmp_path: Path) -> Iterator[DataDir]:
     folder = opened(tmp_path / "data")
     yield folder
     folder.close()
@@ -63,7 +63,7 @@ def test_synced_records_are_recovered(tmp_path: Path) -> None:
 def test_syncs_at_the_same_time(tmp_path: Path) -> None:
     """Each sync returns when the records before it are durable. A cancelled one loses nothing."""
 
-    async def write(folder: Folder) -> None:
+    async def write(folder: DataDir) -> None:
         is_free = threading.Event()
         folder._syncing.submit(is_free.wait)
         syncs = []
@@ -120,7 +120,7 @@ def test_new_and_old_folders_are_detected_by_their_epochs(tmp_path: Path) -> Non
     assert accepted(mine, epochs_of(other)[:7])
 
 
-def test_epochs_of_several_servers_at_the_same_time(folder: Folder) -> None:
+def test_epochs_of_several_servers_at_the_same_time(folder: DataDir) -> None:
     async def meet_all() -> list[bool]:
         return await asyncio.gather(*(folder.accept_peer(server, [server]) for server in range(50)))
 
@@ -474,22 +474,22 @@ def test_a_closed_folder_is_unusable(tmp_path: Path) -> None:
 # Snapshots
 
 
-def snapshot_of(folder: Folder, index: int, *chunks: bytes) -> bytes:
+def snapshot_of(folder: DataDir, index: int, *chunks: bytes) -> bytes:
     return asyncio.run(folder.save_snapshot(index, iter(chunks)))
 
 
-def files_of(folder: Folder) -> list[str]:
+def files_of(folder: DataDir) -> list[str]:
     return sorted(os.listdir(folder.path / "snapshots"))
 
 
-def test_a_snapshot(folder: Folder) -> None:
+def test_a_snapshot(folder: DataDir) -> None:
     name = snapshot_of(folder, 5, b"one", b"", b"two")
     assert name == b"0000000000000005-25b6746d5172ed6352966a013d93ac846e1110d5a25e8f183b5931f4688842a1"
     assert b"".join(folder.read_snapshot(name)) == b"onetwo"
     assert files_of(folder) == [name.decode()]
 
 
-def test_a_large_snapshot_is_returned_in_pieces(folder: Folder) -> None:
+def test_a_large_snapshot_is_returned_in_pieces(folder: DataDir) -> None:
     content = os.urandom((5 << 20) + 17)
     name = snapshot_of(folder, 1, content)
     chunks = list(folder.read_snapshot(name))
@@ -497,12 +497,12 @@ def test_a_large_snapshot_is_returned_in_pieces(folder: Folder) -> None:
     assert max(map(len, chunks)) <= 1 << 20
 
 
-def test_a_missing_snapshot(folder: Folder) -> None:
+def test_a_missing_snapshot(folder: DataDir) -> None:
     with pytest.raises(MissingSnapshotError, match="there is no snapshot b'no'"):
         folder.read_snapshot(b"no")
 
 
-def test_no_data_of_a_damaged_snapshot_is_returned(folder: Folder) -> None:
+def test_no_data_of_a_damaged_snapshot_is_returned(folder: DataDir) -> None:
     """Not even the first chunk, if only the end of the file is damaged."""
     name = snapshot_of(folder, 1, b"x" * (3 << 20))
     path = folder.path / "snapshots" / name.decode()
@@ -511,7 +511,7 @@ def test_no_data_of_a_damaged_snapshot_is_returned(folder: Folder) -> None:
         folder.read_snapshot(name)
 
 
-def test_a_failed_snapshot_leaves_no_file(folder: Folder) -> None:
+def test_a_failed_snapshot_leaves_no_file(folder: DataDir) -> None:
     def chunks() -> Iterator[bytes]:
         yield b"one"
         raise ValueError("no more")
@@ -521,7 +521,7 @@ def test_a_failed_snapshot_leaves_no_file(folder: Folder) -> None:
     assert files_of(folder) == []
 
 
-def test_a_received_snapshot(folder: Folder, tmp_path: Path) -> None:
+def test_a_received_snapshot(folder: DataDir, tmp_path: Path) -> None:
     other = opened(tmp_path / "other")
     name = snapshot_of(other, 3, b"one", b"two")
     other.close()
@@ -534,12 +534,12 @@ def test_a_received_snapshot(folder: Folder, tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     "name", [b"", b"../../etc/passwd", b"0" * 64, b"g" * 16 + b"-" + b"0" * 64, b"f" * 16 + b"-" + b"0" * 64]
 )
-def test_an_invalid_name_of_a_received_snapshot_is_refused(folder: Folder, name: bytes) -> None:
+def test_an_invalid_name_of_a_received_snapshot_is_refused(folder: DataDir, name: bytes) -> None:
     with pytest.raises(MalformedInputError, match="invalid snapshot name"):
         asyncio.run(folder.receive_snapshot(name, each(b"x"), list))
 
 
-def test_a_received_snapshot_with_a_wrong_checksum_is_refused(folder: Folder) -> None:
+def test_a_received_snapshot_with_a_wrong_checksum_is_refused(folder: DataDir) -> None:
     """The folder remains usable."""
     with pytest.raises(MalformedInputError, match=r"expected snapshot .* received b'0000000000000001-2d71"):
         asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x"), list))
@@ -549,7 +549,7 @@ def test_a_received_snapshot_with_a_wrong_checksum_is_refused(folder: Folder) ->
     assert files_of(folder) == []
 
 
-def test_a_received_snapshot_that_cannot_be_loaded_is_not_stored(folder: Folder) -> None:
+def test_a_received_snapshot_that_cannot_be_loaded_is_not_stored(folder: DataDir) -> None:
     content = b"garbage"
     name = b"%016x-%s" % (1, hashlib.sha256(content).hexdigest().encode())
     with pytest.raises(MalformedInputError, match="invalid snapshot"):
@@ -560,7 +560,7 @@ def test_a_received_snapshot_that_cannot_be_loaded_is_not_stored(folder: Folder)
     assert files_of(folder) == []
 
 
-def test_a_too_large_received_snapshot_is_refused(folder: Folder, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_too_large_received_snapshot_is_refused(folder: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftimpl.server.storage.data_dir.MAX_SNAPSHOT_BYTES", 2)
     with pytest.raises(MalformedInputError, match="the snapshot is larger than 2 bytes"):
         asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x", b"x", b"x"), list))
@@ -568,7 +568,7 @@ def test_a_too_large_received_snapshot_is_refused(folder: Folder, monkeypatch: p
     assert files_of(folder) == []
 
 
-def test_a_received_snapshot_that_ends_early(folder: Folder) -> None:
+def test_a_received_snapshot_that_ends_early(folder: DataDir) -> None:
     async def broken() -> AsyncIterator[bytes]:
         yield b"x"
         raise EOFError("the connection is lost")
@@ -579,13 +579,13 @@ def test_a_received_snapshot_that_ends_early(folder: Folder) -> None:
     assert files_of(folder) == []
 
 
-def wait(folder: Folder) -> None:
+def wait(folder: DataDir) -> None:
     """Wait for the work of other threads."""
     folder._storing.shutdown()
     folder._syncing.shutdown()
 
 
-def cut(folder: Folder, index: int, name: bytes) -> None:
+def cut(folder: DataDir, index: int, name: bytes) -> None:
     """Make a snapshot part of the durable state."""
     folder.append(Persist(1, 0, index + 1, (), Snapshot(index, 1, name)))
     asyncio.run(folder.sync())
@@ -604,7 +604,7 @@ def test_discarding_removes_only_earlier_snapshots(tmp_path: Path) -> None:
     again.close()
 
 
-def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(folder: Folder) -> None:
+def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(folder: DataDir) -> None:
     """A slow follower may still be receiving it."""
     old = snapshot_of(folder, 1, b"x" * (2 << 20))
     new = snapshot_of(folder, 2, b"new")
@@ -617,7 +617,7 @@ def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(folder: 
     assert size + sum(map(len, chunks)) == 2 << 20
 
 
-def test_the_log_cannot_begin_with_a_missing_snapshot(folder: Folder) -> None:
+def test_the_log_cannot_begin_with_a_missing_snapshot(folder: DataDir) -> None:
     with pytest.raises(InvariantViolationError, match="snapshot b'no' is not on disk"):
         folder.append(Persist(1, 0, 2, (), Snapshot(1, 1, b"no")))
     with pytest.raises(DiskError, match="snapshot b'no' is not part of the durable state"):

@@ -11,7 +11,7 @@ import pytest
 
 from raftimpl.core.types import Persist, Snapshot
 from raftimpl.server.errors import DiskError
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.server.storage import folders
 from tests.impl.server.storage.writes import folded, next_write
@@ -19,7 +19,7 @@ from tests.impl.server.storage.writes import folded, next_write
 PATH = Path("/data/server")
 
 
-def opened(system: MemoryFileSystem) -> Folder:
+def opened(system: MemoryFileSystem) -> DataDir:
     return folders.opened(PATH, segment_bytes=900, system=system)
 
 
@@ -47,21 +47,21 @@ class Life:
         self.is_closing = True
         folder.close()
 
-    def append(self, folder: Folder, write: Persist | None = None) -> None:
+    def append(self, folder: DataDir, write: Persist | None = None) -> None:
         write = write or next_write(self.random, folded(self.writes), snapshots=False)
         self.writes.append(write)
         assert folder.append(write) == len(self.writes)
 
-    async def write(self, folder: Folder, count: int) -> None:
+    async def write(self, folder: DataDir, count: int) -> None:
         for _ in range(count):
             self.append(folder)
         await self.sync(folder)
 
-    async def sync(self, folder: Folder) -> None:
+    async def sync(self, folder: DataDir) -> None:
         await folder.sync()
         self.synced = len(self.writes)
 
-    async def take_snapshot(self, folder: Folder) -> None:
+    async def take_snapshot(self, folder: DataDir) -> None:
         """Save a snapshot, receive it again, and compact the log."""
         state = folded(self.writes)
         index = self.random.randint(state.log.first_index, state.log.last_index + 3)
@@ -75,7 +75,7 @@ class Life:
         folder.discard_before(name)
         await self.sync(folder)
 
-    def check(self, folder: Folder, is_glimpse: bool = False) -> None:
+    def check(self, folder: DataDir, is_glimpse: bool = False) -> None:
         """Compare the recovered state with the writes.
 
         Unless `is_glimpse`, the recovered records count as fsynced from now on.

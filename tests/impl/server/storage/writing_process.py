@@ -11,13 +11,13 @@ from random import Random
 
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, Persist, Snapshot
-from raftimpl.server.storage.data_dir import Folder
+from raftimpl.server.storage.data_dir import DataDir
 from raftimpl.server.storage.snapshots import snapshot_name
 from tests.impl.server.storage import folders
 from tests.impl.server.storage.writes import next_write
 
 
-def opened(path: Path) -> Folder:
+def opened(path: Path) -> DataDir:
     return folders.opened(path, segment_bytes=20_000)
 
 

@@ -129,13 +129,14 @@ function propertyList(page, steps) {
     ({ name, title, step: 1 + steps.findIndex(({ notes = [] }) => notes.some((note) => note.property === name)) }));
   const broken = properties.filter(({ step }) => step).map(({ name }) => name);
   const summary = broken.length
-    ? el("span", { class: "bad" }, `✗ Broken: ${broken.join(", ")}`)
+    ? el("span", { class: "bad" }, `✗ Violated: ${broken.join(", ")}`)
     : `✓ ${properties.length} ${properties.length === 1 ? "property holds" : "properties hold"} so far`;
   return foldable("properties", summary, properties.map(({ name, title, step }) =>
     el("li", { title, class: step > 0 && "bad" }, step ? `✗ ${name}, in step ${step}` : `✓ ${name}`)));
 }
 
 /** The messages that have not arrived yet, newest first. A broadcast is one line.
+ * Different messages can have the same text, so each line names the step that sent it.
  * @param {Page} page @param {NarratedStep[]} steps */
 function messageList(page, steps) {
   const arrived = new Set(steps.map((step) => step.message));
@@ -143,6 +144,6 @@ function messageList(page, steps) {
   const lines = [...Map.groupBy(waiting, ({ sent, source, text }) => `${sent} ${source} ${text}`).values()].reverse();
   return foldable("messages", `${waiting.length} ${waiting.length === 1 ? "message" : "messages"} in flight`,
     lines.map((group) => el("li", {},
-      el("b", {}, `${page.lanes[group[0].source]} → ${group.map(({ to }) => page.lanes[to]).join(" ")}`),
-      el("span", {}, group[0].text))));
+      el("b", {}, `${page.lanes[group[0].source]} → ${group.map(({ to }) => page.lanes[to]).join(", ")}`),
+      el("span", {}, `${group[0].text}, sent ${group[0].sent ? `in step ${group[0].sent}` : "at the start"}`))));
 }

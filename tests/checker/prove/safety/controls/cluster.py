@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from functools import cache
 from typing import Any
 
-from raftproof.prove.safety.executions import ActionStep, Execution
+from raftproof.prove.safety.executions import ActionStep, SpecExecution
 from raftproof.prove.safety.obligations import is_affected
 from raftspec.logic import Apply, Expression, Function, Proposition, functions_in, parts
 from raftspec.logic.evaluator import Evaluator, State, Value
@@ -34,7 +34,7 @@ def functions_of(formula: Expression) -> set[Function]:
     return functions_in(formula)
 
 
-def broken_by_last_step(run: Execution, propositions: Iterable[Proposition]) -> list[str]:
+def broken_by_last_step(run: SpecExecution, propositions: Iterable[Proposition]) -> list[str]:
     """Return the names of the false propositions, of those that mention a function that the last step changed.
 
     The others are as true as before the step.
@@ -45,7 +45,7 @@ def broken_by_last_step(run: Execution, propositions: Iterable[Proposition]) -> 
     )
 
 
-def broken(run: Execution, propositions: Iterable[Proposition]) -> list[str]:
+def broken(run: SpecExecution, propositions: Iterable[Proposition]) -> list[str]:
     """Return the names of the propositions that are false in the current state or for the last step."""
     found = []
     for proposition in propositions:
@@ -54,7 +54,7 @@ def broken(run: Execution, propositions: Iterable[Proposition]) -> list[str]:
     return found
 
 
-class Cluster(Execution):
+class Cluster(SpecExecution):
     """A run with typical sequences of actions. Servers are numbers."""
 
     def __init__(self, evaluator: Evaluator, initial: State) -> None:
@@ -63,7 +63,7 @@ class Cluster(Execution):
         self.configurations: Sequence[Any] = evaluator.universe.domain(CONFIGURATION)
 
     def perform(self, action: str, **arguments: Value) -> None:
-        """Execute an action. Raises the errors of `Execution.take`."""
+        """Execute an action. Raises the errors of `SpecExecution.take`."""
         self.take(ActionStep(action, arguments))
 
     def now(self, function: Function, *arguments: Value) -> Value:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Sequence
 
-from raftproof.prove.safety.executions import Execution, GuardError
+from raftproof.prove.safety.executions import GuardError, SpecExecution
 from raftspec.logic import Proposition, Specification, SpecificationError
 from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
@@ -38,7 +38,7 @@ def safety_properties(specification: Specification) -> tuple[Proposition, ...]:
     return specification.safety + specification.steps
 
 
-def shortened(run: Execution, is_kept: Callable[[Execution], bool]) -> Execution:
+def shortened(run: SpecExecution, is_kept: Callable[[SpecExecution], bool]) -> SpecExecution:
     """Remove steps from a run until no single step can be removed.
 
     Each shorter run must be a valid execution for which `is_kept` is true.
@@ -46,7 +46,7 @@ def shortened(run: Execution, is_kept: Callable[[Execution], bool]) -> Execution
     position = len(run.steps) - 1
     while position >= 0:
         try:
-            shorter = Execution(run.evaluator, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
+            shorter = SpecExecution(run.evaluator, run.initial, [*run.steps[:position], *run.steps[position + 1 :]])
         except (GuardError, SpecificationError):
             shorter = None
         if shorter is not None and is_kept(shorter):
@@ -56,7 +56,7 @@ def shortened(run: Execution, is_kept: Callable[[Execution], bool]) -> Execution
     return run
 
 
-def counterexample(mutant: Mutant) -> Execution | None:
+def counterexample(mutant: Mutant) -> SpecExecution | None:
     """Return a minimal execution of a mutant that breaks its invariants, or None.
 
     If the mutant violates a safety property, the last step does so.
@@ -68,16 +68,16 @@ def counterexample(mutant: Mutant) -> Execution | None:
     violated = [proposition for proposition in safety_properties(RAFT) if proposition.name == mutant.violates]
     invariants = [proposition for proposition in RAFT.invariants if proposition.name in mutant.breaks]
 
-    def is_kept(run: Execution) -> bool:
+    def is_kept(run: SpecExecution) -> bool:
         return bool(broken(run, violated)) == bool(violated) and first_broken(run, invariants) is not None
 
     scripted = performed(script, evaluator)
-    return shortened(Execution(evaluator, scripted.initial, scripted.steps), is_kept)
+    return shortened(SpecExecution(evaluator, scripted.initial, scripted.steps), is_kept)
 
 
-def first_broken(run: Execution, propositions: Sequence[Proposition]) -> int | None:
+def first_broken(run: SpecExecution, propositions: Sequence[Proposition]) -> int | None:
     """Return the number of steps until one of these propositions is false, or None if all stay true."""
-    again = Execution(run.evaluator, run.initial)
+    again = SpecExecution(run.evaluator, run.initial)
     for position, step in enumerate(run.steps, 1):
         again.take(step)
         if broken_by_last_step(again, propositions):

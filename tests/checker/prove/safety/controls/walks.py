@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from random import Random
 
-from raftproof.prove.safety.executions import ActionStep, Execution
+from raftproof.prove.safety.executions import ActionStep, SpecExecution
 from raftspec.logic import Action, Expression, Specification, SpecificationError, all_of, for_all
 from raftspec.logic.evaluator import Evaluator, State
 from raftspec.raft import commit, commit_index, current_term, last, last_index, match_index, n, p, prev, t
@@ -72,16 +72,16 @@ class Walker:
         guide = Evaluator(sensible(self.evaluator.specification), self.evaluator.universe)
         object.__setattr__(self, "_sensible", Enabled(guide))
 
-    def walk(self, random: Random, length: int, initial: State | None = None) -> Iterator[Execution]:
+    def walk(self, random: Random, length: int, initial: State | None = None) -> Iterator[SpecExecution]:
         """Yield one run after each of its steps: at most `length`, fewer if no step is enabled."""
-        run = Execution(self.evaluator, initial or self.evaluator.initial())
+        run = SpecExecution(self.evaluator, initial or self.evaluator.initial())
         for _ in range(length):
             is_guided = random.random() < self.guided
             if not ((is_guided and self.advance(run, random, self._sensible)) or self.advance(run, random, self._any)):
                 return
             yield run
 
-    def advance(self, run: Execution, random: Random, enabled: Enabled) -> bool:
+    def advance(self, run: SpecExecution, random: Random, enabled: Enabled) -> bool:
         """Take a random step; return whether there was one."""
         actions = enabled.evaluator.specification.actions
         weights = [WEIGHTS.get(a.name, 1.0) if enabled is self._sensible else 1.0 for a in actions]
@@ -93,7 +93,7 @@ class Walker:
         return False
 
 
-def is_taken(run: Execution, step: ActionStep) -> bool:
+def is_taken(run: SpecExecution, step: ActionStep) -> bool:
     """Take a step unless it changes nothing or leaves the universe; return whether it was taken."""
     before = run.before
     state = run.state

@@ -1,4 +1,4 @@
-"""Properties judge every step that the scenario allows, and no other; their answers are truth values."""
+"""Properties are evaluated on every step that the scenario allows, and on no other; their answers are truth values."""
 
 from typing import Any
 
