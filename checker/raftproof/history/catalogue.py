@@ -77,6 +77,17 @@ def require_names(form: str | None, model: object) -> None:
         raise unknown_name("model", model, MODELS)
 
 
+def require_no_trace(lines: Lines) -> None:
+    """Raise FormatError if the first line is that of a trace, which is easily mistaken for a history."""
+    line = lines.peek().strip()
+    if not line.startswith("{") or re.search(r'[":]process\b', line):
+        return
+    if re.search(r'"format"\s*:\s*"raftproof/trace/', line):
+        raise lines.error("this is a trace of servers, not a history of clients: use raftproof judge trace")
+    if re.search(r'"tag"\s*:\s*"trace"', line):
+        raise lines.error("this is a trace of etcd, not a history of clients: use raftproof judge trace --format etcd")
+
+
 def format_of(lines: Lines) -> str:
     """Return the format that the first line shows."""
     line = lines.peek().strip()

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
-from raftproof.history.catalogue import ALIASES, FORMATS, MODELS, HistoryFormat, format_of
+from raftproof.history.catalogue import ALIASES, FORMATS, MODELS, HistoryFormat, format_of, require_no_trace
 from raftproof.history.events import (
     NO_OPERATIONS,
     UNKNOWN,
@@ -72,6 +72,7 @@ def read_file(
     with open_lines(str(path)) as lines:
         if not lines.peek():
             raise lines.error(NO_OPERATIONS, 0)
+        require_no_trace(lines)
         history = ClientHistory(lines.name, independent=independent)
         format = given_format or format_of(lines)
         if not given_format:

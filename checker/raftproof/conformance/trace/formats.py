@@ -1,14 +1,31 @@
 """The formats of traces, and a hint for a file that is read in the wrong one."""
 
+import re
 from typing import Literal, get_args
 
 import msgspec
 
+from raftproof.lines import Lines
 from raftproof.refinement.steps import FORMAT
 
 FormatName = Literal["raftproof", "etcd"]
 
 FORMATS: tuple[FormatName, ...] = get_args(FormatName)
+
+HISTORY_SIGNS = re.compile(
+    r"""
+    "process"\s*: | "raftproof/history/   # an event or the header in JSON
+    | :invoke\b | \{\s*:\w | \bjepsen\.   # an event in EDN or in Jepsen's log
+    | ^\s*[\[(]\s*$ | ^\s*;               # the start of a list of events, or a comment in EDN
+    """,
+    re.VERBOSE,
+)
+
+
+def require_no_history(lines: Lines, text: str) -> None:
+    """Raise FormatError if an invalid line is the first one and looks like that of a history."""
+    if lines.number == 1 and HISTORY_SIGNS.search(text):
+        raise lines.error("this looks like a history of clients, not a trace of servers: use raftproof judge history")
 
 
 def format_of(first_line: str) -> FormatName | None:

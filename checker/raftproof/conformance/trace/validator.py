@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.conditions import allowed_conditions, condition_of
-from raftproof.conformance.trace.formats import format_of
+from raftproof.conformance.trace.formats import format_of, require_no_history
 from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.conformance.trace.observed import ObservedStep
 from raftproof.conformance.trace.properties import SafetyProperties, check_installed
@@ -300,6 +300,7 @@ def read_header(lines: Lines) -> msg.TraceHeader:
     except (msgspec.DecodeError, RecursionError) as error:
         if format_of(text) == "etcd":
             raise lines.error("this is a trace of etcd's raft: use --format etcd") from error
+        require_no_history(lines, text)
         raise lines.error(f"invalid header in format {msg.FORMAT}: {error}") from error
     if header.format != msg.FORMAT:
         raise lines.error(f"the format is {header.format!r}, expected {msg.FORMAT!r}")

@@ -5,7 +5,7 @@ from typing import Any, Literal, NamedTuple
 
 import msgspec
 
-from raftproof.conformance.trace.formats import format_of
+from raftproof.conformance.trace.formats import format_of, require_no_history
 from raftproof.lines import Lines
 from raftproof.refinement.server import Server
 from raftproof.refinement.steps import Number, TraceConfiguration
@@ -164,6 +164,7 @@ def read_event(lines: Lines, text: str, names: Container[str]) -> EtcdEvent:
     except (msgspec.DecodeError, RecursionError) as error:
         if lines.number == 1 and format_of(text) == "raftproof":
             raise lines.error("this is a trace in raftproof's own format: leave out --format etcd") from error
+        require_no_history(lines, text)
         raise lines.error(f"invalid event of etcd's raft: {error}") from error
     event = line.event
     if line.tag != "trace":
