@@ -22,6 +22,8 @@ MAX_KEYS = 5
 MAX_OPERATIONS = 20
 """Maximum lengths of the lists in a report."""
 
+NOT_MINIMAL = "the contradiction is certain, but the search for a smaller one stopped at its limit"
+
 Detail = tuple[str, Any]
 """A name and a value for `Judgement.details`."""
 
@@ -129,14 +131,26 @@ def explanation_details(explanation: Explanation) -> Iterator[Detail]:
     else:
         yield "impossible at the latest here", "a limit was reached before an earlier event could be excluded"
     if explanation.needed:
-        needed = call_lines(explanation.needed)
-        yield "outcomes that contradict each other, for any outcomes of the other operations", needed
-        yield "can one of these be left out", "no" if explanation.is_minimal else "perhaps: a limit was reached"
+        yield "outcomes that contradict each other, for any outcomes of the other operations", needed_lines(explanation)
+        yield "can one of these be left out", "no" if explanation.is_minimal else f"perhaps: {NOT_MINIMAL}"
     order = explanation.found.order
     lines = [call_line(call) for call in order[-MAX_OPERATIONS:]]
     if len(order) > MAX_OPERATIONS:
         lines.insert(0, "...")
     yield f"longest order before it ({len(order)} operations)", tuple(lines)
+
+
+def needed_lines(explanation: Explanation) -> tuple[str, ...]:
+    """Return the lines of a contradiction. Of a large one, the end says most: it has the impossible operation."""
+    total = len(explanation.needed)
+    if total <= MAX_OPERATIONS:
+        return call_lines(explanation.needed)
+    *others, impossible = explanation.nearest(MAX_OPERATIONS)
+    return (
+        f"({total:,} operations; only the impossible one and the {len(others)} nearest to it are listed)",
+        *map(call_line, others),
+        f"{call_line(impossible)}, which is impossible",
+    )
 
 
 def cycle_lines(anomaly: Anomaly) -> Iterator[str]:

@@ -1,22 +1,19 @@
-"""Explain a rejected history: the first impossible event, the operations that contradict it, and a remedy.
+"""Explain a rejected history: the first impossible event, and a remedy.
 
 "No linearization" does not help to find a bug in a log of thousands of lines. So the search is repeated on weaker
-histories: `first_impossible` cuts off the end, and `explain` forgets outcomes, as long as the history stays rejected.
+histories: `first_impossible` cuts off the end, and `shrinking` forgets outcomes, as long as the history stays rejected.
 """
 
 import shlex
 from collections.abc import Callable, Hashable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from raftproof.budget import Budget
-from raftproof.history.events import UNKNOWN, ClientCall, cut, forgotten
+from raftproof.history.events import UNKNOWN, ClientCall, cut
 from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.history.models.base import Model, SingleValueModel
 from raftproof.history.parts import HistoryPart
 from raftproof.history.values import distinct
-
-MAX_SHRINK_CONFIGURATIONS = 1 << 15
-"""Limit for each search for a smaller explanation."""
 
 
 class LimitedSearcher:
@@ -36,11 +33,15 @@ class LimitedSearcher:
     def is_used_up(self) -> bool:
         return self._left <= 0
 
-    def search(self, calls: Sequence[ClientCall], max_configurations: int | None = None) -> SearchResult:
-        self._left -= len(calls)
-        limit = max(0, self._left if max_configurations is None else min(self._left, max_configurations))
-        found = search(calls, self._steps, self._budget, limit)
-        self._left -= found.configurations
+    def spend(self, steps: int) -> None:
+        self._left -= steps
+
+    def search(self, calls: Sequence[ClientCall], max_steps: int | None = None, weight: int = 1) -> SearchResult:
+        """Search for a linearization. Each configuration counts as `weight` steps."""
+        self.spend(len(calls))
+        limit = max(0, self._left if max_steps is None else min(self._left, max_steps))
+        found = search(calls, self._steps, self._budget, limit // weight)
+        self.spend(found.configurations * weight)
         return found
 
 
@@ -65,6 +66,10 @@ class Explanation:
     is_first: bool
     needed: tuple[ClientCall, ...] = ()
     is_minimal: bool = False
+
+    def nearest(self, count: int) -> list[ClientCall]:
+        """Return the needed operations that complete last, in that order. The last is the impossible one."""
+        return sorted(self.needed or [self.call], key=lambda call: call.end)[-count:]
 
 
 def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSearcher) -> Explanation:
@@ -94,38 +99,6 @@ def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSe
         middle = (low + high) // 2
     call = next(call for call in part.calls if call.completed == ends[high])
     return Explanation(part, ends[high], call, found_at_high, is_first)
-
-
-def explain(impossible: Explanation, searcher: LimitedSearcher) -> Explanation:
-    """Find a small set of operations whose outcomes make an event impossible.
-
-    Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be
-    impossible for that reason alone.) An operation that is needed in a larger set is needed in each subset, so every
-    single operation is tried only once.
-    """
-    calls = tuple(cut(impossible.part.calls, impossible.position))
-    needed = [call for call in calls if call.completed is not None]
-    is_minimal = False
-    chunk_size = max(1, len(needed) // 2)
-    while chunk_size:
-        is_minimal = impossible.is_first  # only the last pass, over single operations, decides this
-        chunks = [needed[start : start + chunk_size] for start in range(0, len(needed), chunk_size)]
-        for chunk in chunks:
-            if searcher.is_used_up:
-                return replace(impossible, needed=tuple(needed))
-            dropped = {call.number for call in chunk} - {impossible.call.number}
-            if not dropped:
-                continue
-            kept = [call for call in needed if call.number not in dropped]
-            kept_numbers = {call.number for call in kept}
-            weaker = [call if call.number in kept_numbers else forgotten(call) for call in calls]
-            linearizable = searcher.search(weaker, MAX_SHRINK_CONFIGURATIONS).linearizable
-            if linearizable is None:
-                is_minimal = False
-            elif not linearizable:
-                needed = kept
-        chunk_size //= 2
-    return replace(impossible, needed=tuple(needed), is_minimal=is_minimal)
 
 
 def initial_value_advice(

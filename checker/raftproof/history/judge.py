@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any
 
 from raftproof.budget import Budget, LimitError, Limits, Progress
-from raftproof.errors import UsageError
+from raftproof.errors import UsageError, unknown_name
 from raftproof.history.catalogue import require_names
 from raftproof.history.details import anomaly_rejection, details, limit_text, search_rejection
 from raftproof.history.events import (
@@ -26,7 +26,6 @@ from raftproof.history.events import (
 )
 from raftproof.history.explanation import (
     LimitedSearcher,
-    explain,
     first_impossible,
     initial_value_advice,
 )
@@ -35,12 +34,13 @@ from raftproof.history.loading import load
 from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Model
 from raftproof.history.parts import HistoryPart, parts_of
 from raftproof.history.result import HistoryJudgement, JudgedPart
+from raftproof.history.shrinking import explain
 
 MAX_CONFIGURATIONS = 2_000_000
 """Limit for a search. Most histories need thousands."""
 
 MAX_EXPLANATION_STEPS = 500_000
-"""Limit in configurations and operations for explaining a rejection."""
+"""Limit in configurations and operations for finding the first impossible event, and again for shrinking."""
 
 STEPS_PER_CHECK = 1024
 """Steps of a search for anomalies between two checks of the limits of time and memory."""
@@ -117,8 +117,8 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
     """Return the judgement of a history in which no check finds a fault. Raises UsageError."""
     consistency = consistency or model.consistencies[0]
     if consistency not in model.consistencies:
-        expected = ", ".join(model.consistencies)
-        raise UsageError(f"invalid consistency {consistency!r} for the model {model.name}: expected {expected}")
+        advice = f"the model {model.name} has {', '.join(model.consistencies)}"
+        raise unknown_name("consistency", consistency, model.consistencies, advice)
     aim = {LINEARIZABLE: "linearizability", INVARIANTS: "its invariants only"}.get(consistency, consistency)
     return HistoryJudgement(
         subject=history.name,
@@ -210,13 +210,15 @@ class HistoryJudge:
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
         first = min(impossible, key=lambda explanation: explanation.position)
+        if shrink:
+            first = explain(first, model, LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS))
         advice = initial_value_advice(first.part, parts, model, self.value_text, self.budget, self.max_configurations)
         return replace(
             judgement,
             parts=judged,
             checked=sum(call.completed is not None and call.completed < first.position for call in decided),
             rejection=search_rejection(first, model, advice),
-            explanation=explain(first, searcher) if shrink else first,
+            explanation=first,
         )
 
     def _search(self, parts: Sequence[HistoryPart], steps: ModelSteps, guide: Model | None) -> list[SearchResult]:

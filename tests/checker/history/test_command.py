@@ -14,6 +14,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.engine.jit.compiler import CACHE
+from raftproof.errors import UsageError
 from raftproof.history import ClientEvent, judge_history
 from raftproof.history.formats.json_lines import JsonEvent, event_line
 from tests.conftest import ROOT
@@ -61,7 +62,7 @@ def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFix
     ("arguments", "words"),
     [
         ([GOOD, GOOD, "--picture", "x.svg"], "expected one FILE, not 2"),
-        ([GOOD, "--consistency", "serializable"], "for the model register: expected linearizable"),
+        ([GOOD, "--consistency", "serializable"], "the model register has linearizable"),
         ([GOOD, "--format", "csv"], "unknown format 'csv'"),
         ([GOOD, "--format", "jepsen", "--model", "heap"], "unknown model 'heap'"),
         ([GOOD, "--format", "edn"], "line 1: expected a map for each event"),
@@ -210,3 +211,11 @@ def test_pytest_starts_without_the_engines(pytester: pytest.Pytester) -> None:
         """
     )
     pytester.runpytest_subprocess("-p", "no:hypothesispytest").assert_outcomes(passed=1)
+
+
+def test_a_misspelled_consistency_gets_a_suggestion() -> None:
+    events = [ClientEvent("invoke", 0, "read"), ClientEvent("ok", 0, "read")]
+    with pytest.raises(UsageError, match="unknown consistency 'linearisable': did you mean 'linearizable'"):
+        judge_history(events, model="register", consistency="linearisable")
+    with pytest.raises(UsageError, match="the model register has linearizable"):
+        judge_history(events, model="register", consistency="causal")

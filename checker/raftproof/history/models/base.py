@@ -142,6 +142,10 @@ class Model:
         """Return this model without steps that later results rule out. It is searched first, and can only accept."""
         return None
 
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Leave out operations of unknown outcome that no linearization needs. This makes explanations smaller."""
+        return calls
+
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Yield violations that need no search for a linearization. Only the first one is taken."""
         return iter(())
@@ -262,6 +266,52 @@ class SingleValueModel(Model):
             ("delete", Refusal.NOT_FOUND): False,
         }
 
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Leave out the unknown writes of values that no outcome depends on, except for a few.
+
+        A failed compare-and-set, or a deletion, may need some other value, no matter which. So one such write stays for
+        each of them. The earliest ones stay, because they can take effect whenever a later one can.
+
+        A subclass that gives these functions another meaning must override this method, too.
+        """
+        if not {call.operation.function for call in calls} <= {self.reads, "write", "put", "cas", "delete"}:
+            return calls
+        wanted = self._wanted_values(calls)
+        spare = sum(call.completed is not None and call.operation.function in ("cas", "delete") for call in calls)
+        kept = []
+        for call in calls:
+            function = call.operation.function
+            value: Any = call.operation.value
+            if call.completed is None and function == "cas" and wanted.isdisjoint(map(distinct, value)):
+                continue
+            if call.completed is None and function in ("write", "put") and distinct(value) not in wanted:
+                if not spare:
+                    continue
+                spare -= 1
+            kept.append(call)
+        return kept
+
+    def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
+        """Return the values that outcomes depend on, and those from which unknown compare-and-sets lead to them."""
+        todo = [distinct(self.absent)]
+        sources: dict[Hashable, list[Hashable]] = {}  # by the new value: the expected ones
+        for call in calls:
+            if call.operation.function == "cas":
+                assert isinstance(call.operation.value, tuple)
+                expected, new = map(distinct, call.operation.value)
+                if call.completed is None:
+                    sources.setdefault(new, []).append(expected)
+                else:
+                    todo.append(expected)
+            elif call.operation.function == self.reads:
+                todo.append(distinct(call.result))
+        wanted = set()
+        while todo:
+            value = todo.pop()
+            wanted.add(value)
+            todo += sources.pop(value, [])
+        return wanted
+
     def earliest_positions(self, stale: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterable[int]:
         """A read follows the invocation of the first write of its value."""
         if any(call.operation.function in ("append", "txn") for call in calls):
@@ -351,6 +401,19 @@ class KeyValue(SingleValueModel):
         compared = [call.operation.value[0] if call.operation.function == "cas" else call.result for call in calls]
         model._compared = sorted({value for value in (*compared, self.absent) if isinstance(value, str)})
         return model  # type: ignore[no-any-return]
+
+    def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """With only puts and appends of texts, leave out the unknown ones whose text is in no result."""
+        writes = [call.operation for call in calls if call.operation.function != "get"]
+        has_appends = any(write.function == "append" for write in writes)
+        has_only_texts = all(write.function in ("put", "append") and isinstance(write.value, str) for write in writes)
+        if not (has_appends and has_only_texts and isinstance(self.first, str | None)):
+            return super().without_unseen_writes(calls)
+        if any(isinstance(call.result, Refusal) for call in calls):
+            return calls
+        # A text that only occurs across two results stays, which does no harm.
+        seen = "".join(call.result for call in calls if isinstance(call.result, str))
+        return [call for call in calls if call.completed is not None or str(call.operation.value) in seen]
 
     def observable(self, state: Any) -> Hashable:
         """Return one key for all texts that no appends can turn into a value that is read or compared.

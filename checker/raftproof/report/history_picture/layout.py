@@ -17,7 +17,7 @@ from typing import NamedTuple
 from raftproof.history import ClientCall
 from raftproof.history.events import process_text
 from raftproof.history.values import text_of
-from raftproof.report.history_picture.scene import Scene
+from raftproof.report.history_picture.scene import MAX_LISTED, Scene
 
 WIDTH = 1240
 FIRST_SCREEN_HEIGHT = 780
@@ -175,6 +175,8 @@ def axis_offsets(calls: Sequence[ClientCall], scene: Scene, label_columns: int) 
         offset = offsets[earlier] + (gap_width if has_gap(earlier, position) else distance)
         for call in ending_at[position]:
             limit = label_columns if call in scene.marked else MAX_CONTEXT_LABEL_COLUMNS
+            if call == scene.impossible and len(scene.marked) <= MAX_LISTED:
+                limit = MAX_LABEL_COLUMNS  # the other labels shrink instead
             label_width = CHARACTER_WIDTH * min(limit, columns(label_of(call, scene)))
             offset = max(offset, offsets[call.invoked] + label_width + 2 * BAR_PADDING)
         offsets[position] = offset

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field
 from string import ascii_lowercase, ascii_uppercase
 
 from raftproof.history import ClientCall, HistoryJudgement
+from raftproof.history.details import NOT_MINIMAL
 from raftproof.history.events import cut
 from raftproof.history.models.base import Anomaly, Precedence
 
@@ -12,7 +13,10 @@ MAX_DRAWN = 150
 """Operations in a picture without a contradiction. It shows the first ones, and is as wide as they need."""
 
 MAX_MARKED = 50
-"""Operations of a contradiction in a picture. This many lanes fit on a screen."""
+"""Operations of an anomaly in a picture. This many lanes fit on a screen."""
+
+MAX_LISTED = 15
+"""Operations of a contradiction that the search found. This many lanes fit on a screen with the list below them."""
 
 MAX_CONTEXT = 8
 MAX_CONTEXT_DISTANCE = 6
@@ -74,12 +78,16 @@ def scene_of(judgement: HistoryJudgement) -> Scene:
     if judgement.explanation:
         explanation = judgement.explanation
         contradiction = {*explanation.needed, impossible}
-        marked = lettered(contradiction, impossible)
+        marked = lettered(set(explanation.nearest(MAX_LISTED)), impossible)
         related = list(cut(explanation.part.calls, explanation.position))
         order = explanation.found.order
         notes = [f"Possible state before {marked[impossible]}: {rejection.before['state']}"]
-        if not explanation.is_minimal:
-            notes.append("Fewer or other operations may be enough for the contradiction; the report says more.")
+        if len(contradiction) > len(marked):
+            notes.append(f"{marked[impossible]} is impossible. The others are the operations nearest to it.")
+        if explanation.needed and not explanation.is_minimal:
+            notes.append(f"Fewer operations may be enough: {NOT_MINIMAL}.")
+        elif not explanation.needed:
+            notes.append("The operations that contradict it were not searched for.")
     else:
         assert judgement.anomaly
         anomaly = judgement.anomaly

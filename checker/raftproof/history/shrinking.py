@@ -1,0 +1,135 @@
+"""Find a few operations whose outcomes make an event impossible.
+
+Operations are not removed; only their outcomes are forgotten. (Without a write, a read of its value would be impossible
+for that reason alone.) A set of operations is a *contradiction* if the search rejects the history with their outcomes
+only. Guesses decide which sets are tried, but only the search decides whether one is a contradiction.
+
+A search with many outcomes is as hard as the whole history, and there are steps for only a few of those. So `grown`
+first builds a contradiction from the impossible operation upwards, with cheap searches. Then `reduced` takes out what
+is not needed.
+
+Some contradictions are large by nature. A write with a forgotten outcome may take effect at any later time, so the
+contradiction of a stale read has every earlier write of its value.
+"""
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from raftproof.history.events import UNKNOWN, ClientCall, cut, forgotten
+from raftproof.history.explanation import Explanation, LimitedSearcher
+from raftproof.history.linearizability import SearchResult
+from raftproof.history.models.base import Model
+
+MAX_TRIAL_STEPS = 1 << 15
+"""Limit for the search of one set of outcomes."""
+
+REQUESTS_PER_STEP = 32
+"""A configuration tries each request of unknown outcome, so it counts as a step for every so many of them."""
+
+Numbers = frozenset[int]
+"""A set of operations, by `ClientCall.number`."""
+
+
+def explain(impossible: Explanation, model: Model, searcher: LimitedSearcher) -> Explanation:
+    """Return an explanation with its `needed` operations: a contradiction, as small as the searcher's steps allow."""
+    shrinker = Shrinker(impossible, model, searcher)
+    needed = shrinker.grown()
+    # Reads go first. A forgotten read is simply gone, while a forgotten write makes each later search harder.
+    others = [call for call in shrinker.calls_of(needed) if call.number != impossible.call.number]
+    reads = [call for call in others if model.is_read(call.operation, UNKNOWN)]
+    writes = [call for call in others if not model.is_read(call.operation, UNKNOWN)]
+    needed = shrinker.reduced(needed, reads)
+    needed = shrinker.reduced(needed, writes)
+    is_minimal = impossible.is_first and not shrinker.has_doubts
+    return replace(impossible, needed=tuple(shrinker.calls_of(needed)), is_minimal=is_minimal)
+
+
+def numbers_of(calls: Iterable[ClientCall]) -> Numbers:
+    return frozenset(call.number for call in calls)
+
+
+class Shrinker:
+    """Tries sets of outcomes of the history up to its impossible event.
+
+    `has_doubts` is set when `reduced` keeps an operation only because of a limit.
+    """
+
+    def __init__(self, impossible: Explanation, model: Model, searcher: LimitedSearcher) -> None:
+        self._impossible = impossible.call
+        self._model = model
+        self._searcher = searcher
+        self._calls = list(cut(impossible.part.calls, impossible.position))
+        self._known = [call for call in self._calls if call.completed is not None]
+        self._forgotten_writes = {
+            call.number: forgotten(call) for call in self._calls if not model.is_read(call.operation, UNKNOWN)
+        }
+        self.has_doubts = False
+
+    def calls_of(self, numbers: Numbers) -> list[ClientCall]:
+        return [call for call in self._known if call.number in numbers]
+
+    def grown(self) -> Numbers:
+        """Return a contradiction: add outcomes to the impossible one until the search rejects them.
+
+        A linearization shows what is missing. If it uses forgotten writes, it may have moved them out of their time, so
+        their outcomes are added. If not, it has skipped something, such as the write that makes a read stale. Then the
+        nearest operations are added, twice as many each time.
+
+        At a limit, the answer is all outcomes, which are known to be a contradiction.
+        """
+        everything = numbers_of(self._known)
+        # Those that precede the impossible operation force an order. With many clients, they are not the latest ones.
+        preceding = [call for call in self._known if call.end < self._impossible.invoked]
+        by_completion = sorted(self._known, key=lambda call: call.end)
+        kept = numbers_of([self._impossible])
+        window = 1
+        while kept != everything and not self._searcher.is_used_up:
+            found = self._search(kept)
+            if found.linearizable is None:
+                break
+            if not found.linearizable:
+                return kept
+            # All operations with the same request are added at once, or the next search would just use another.
+            requests = {call.operation for call in found.order if call.completed is None}
+            used = numbers_of(call for call in self._known if call.operation in requests)
+            if used <= kept:
+                kept |= numbers_of(preceding[-window:] + by_completion[-window:])
+                window *= 2
+            else:
+                kept |= used
+        return everything
+
+    def reduced(self, needed: Numbers, candidates: list[ClientCall]) -> Numbers:
+        """Return a contradiction without the candidates that it does not need.
+
+        They are tried in chunks of halving sizes, the oldest first. An operation that is needed in a larger set is
+        needed in each subset, so every single operation is tried only once.
+        """
+        chunk_size = len(candidates)
+        while chunk_size:
+            left = [call for call in candidates if call.number in needed]
+            for start in range(0, len(left), chunk_size):
+                if self._searcher.is_used_up:
+                    self.has_doubts = True
+                    return needed
+                kept = needed - numbers_of(left[start : start + chunk_size])
+                linearizable = self._search(kept).linearizable
+                if linearizable is False:
+                    needed = kept
+                elif linearizable is None and chunk_size == 1:
+                    self.has_doubts = True
+            chunk_size //= 2
+        return needed
+
+    def _search(self, kept: Numbers) -> SearchResult:
+        """Search the history with only these outcomes."""
+        weaker = []
+        for call in self._calls:
+            if call.number in kept:
+                weaker.append(call)
+            elif call.number in self._forgotten_writes:
+                weaker.append(self._forgotten_writes[call.number])
+        relevant = self._model.without_unseen_writes(weaker)
+        self._searcher.spend(len(weaker) - len(relevant))
+        requests = {call.operation for call in relevant if call.completed is None}
+        return self._searcher.search(relevant, MAX_TRIAL_STEPS, weight=max(1, len(requests) // REQUESTS_PER_STEP))

@@ -1,0 +1,87 @@
+"""Long concurrent histories get small contradictions, and large ones are shown from the impossible operation."""
+
+from dataclasses import replace
+from itertools import count
+from random import Random
+from xml.etree import ElementTree
+
+import pytest
+
+from raftproof.budget import Budget, Limits
+from raftproof.history import ClientEvent, Operation, judge_history
+from raftproof.history import judge as history_judge
+from raftproof.history.events import forgotten
+from raftproof.history.linearizability import ModelSteps, search
+from raftproof.report.history_picture import picture
+from tests.checker.history.simulated import WORLDS, World, calls_of, event, faulty, simulated
+
+KINDS = {
+    "writes": ("register", ["read", "write"]),
+    "compare-and-set": ("register", ["read", "write", "cas"]),
+    "appends": ("keyvalue", ["get", "put", "append"]),
+    "deletions": ("keyvalue", ["get", "put", "delete", "cas"]),
+}
+
+
+def with_unique_values(kind: str) -> World:
+    name, functions = KINDS[kind]
+    numbers = count()
+
+    def ask(random: Random) -> Operation:
+        function = random.choice(functions)
+        number = next(numbers)
+        new = f"<{number}>"
+        recent = f"<{number - random.randint(1, 3)}>"
+        return Operation(
+            function, "a", {"read": None, "get": None, "delete": None, "cas": (recent, new)}.get(function, new)
+        )
+
+    return replace(WORLDS[name], ask=ask)
+
+
+def with_stale_read(kind: str, seed: int) -> list[ClientEvent]:
+    """Return a long history whose last read returns the value of its first write."""
+    read, write = KINDS[kind][1][:2]
+    last = Operation(read, "a")
+    events = simulated(with_unique_values(kind), Random(seed), 400, 5, crashes=False)
+    old = next(each.value for each in events if each.function == write)
+    return [*events, event("invoke", 0, last), event("ok", 0, last, old)]
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_stale_read_in_a_long_history_needs_three_operations(kind: str) -> None:
+    explanation = judge_history(with_stale_read(kind, seed=1), model=KINDS[kind][0]).explanation
+    assert len(explanation.needed) == 3
+    assert explanation.is_minimal
+
+
+@pytest.mark.parametrize("kind", KINDS)
+def test_unseen_writes_change_no_answer(kind: str) -> None:
+    answers = set()
+    left_out = 0
+    for seed in range(400):
+        random = Random(seed)
+        world = with_unique_values(kind)
+        calls = [forgotten(call) if random.random() < 0.4 else call for call in calls_of(faulty(world, random, 9, 3))]
+        fewer = world.model.without_unseen_writes(calls)
+        steps = ModelSteps(world.model)
+        answer = search(calls, steps, Budget(Limits(), None)).linearizable
+        assert search(fewer, steps, Budget(Limits(), None)).linearizable == answer, seed
+        answers.add(answer)
+        left_out += len(calls) - len(fewer)
+    assert answers == {True, False}
+    assert left_out
+
+
+def test_at_a_limit_the_impossible_operation_is_shown_with_the_nearest(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 1)
+    judgement = judge_history(with_stale_read("writes", seed=1), model="register")
+    lines = judgement.details["outcomes that contradict each other, for any outcomes of the other operations"]
+    assert lines[0] == "(401 operations; only the impossible one and the 19 nearest to it are listed)"
+    assert lines[-1] == f"{judgement.impossible} (line 0-), which is impossible"
+    assert "the contradiction is certain" in judgement.details["can one of these be left out"]
+
+    svg = ElementTree.fromstring(picture(judgement))
+    assert int(svg.attrib["height"]) <= 800
+    (red,) = svg.findall("{*}g[@class='call needed impossible']")
+    assert judgement.impossible.summary in [text.text for text in red.findall("{*}text")]
