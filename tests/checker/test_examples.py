@@ -53,7 +53,7 @@ def test_its_wrong_variant_is_refuted(name: str, run: Callable[..., str]) -> Non
 
 @pytest.mark.thorough
 def test_paxos_with_three_clients_has_the_states_of_stateright() -> None:
-    result = raftproof.engine(paxos.paxos(3), paxos.PROPERTIES)
+    result = raftproof.check(paxos.paxos(3), paxos.PROPERTIES)
     assert (result.verdict, result.states) == ("holds", 1_194_428)
 
 

@@ -24,5 +24,5 @@ def give_up(status: int) -> None:
 @pytest.mark.parametrize("status", [0, 3])
 def test_system_exit_in_a_task_is_an_error_with_its_line(status: int) -> None:
     line = give_up.__code__.co_firstlineno + 1
-    with pytest.raises(RaftproofError, match=rf"raised SystemExit\({status}\) at .*test_tasks.py:{line}$"):
+    with pytest.raises(RaftproofError, match=rf"raised SystemExit\({status}\) at .*test_tasks.py:{line}: "):
         list(LocalTasks(1).completed(give_up, [status], 1))

@@ -147,8 +147,8 @@ LeadsTo == \A p \in P : (at[p] = 1) ~> (at[p] = 2)
 """
 RING_PROPERTIES = {
     "": no_deadlock(),
-    "CHECK_DEADLOCK FALSE PROPERTY Eventually": eventually("Eventually", lambda state: state == 2),
-    "CHECK_DEADLOCK FALSE PROPERTY LeadsTo": leads_to("LeadsTo", lambda state: state == 1, lambda state: state == 2),
+    "PROPERTY Eventually": eventually("Eventually", lambda state: state == 2),
+    "PROPERTY LeadsTo": leads_to("LeadsTo", lambda state: state == 1, lambda state: state == 2),
 }
 
 
@@ -171,6 +171,8 @@ def test_tlc_has_the_same_verdicts(seed: int, tmp_path: Path) -> None:
             continue  # for TLC, a state is not a deadlock if a duplicate can change it
         (tmp_path / "Model.cfg").write_text(f"SPECIFICATION Spec {option}")
         command = ["java", "-XX:TieredStopAtLevel=1", "-cp", os.environ["TLA2TOOLS"], "tlc2.TLC", "Model.tla"]
+        if option:
+            command.insert(-1, "-deadlock")  # turns the check off; older versions do not know CHECK_DEADLOCK
         output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
         result = check(system, [checked])
         states = r"\d+" if has_duplicates else result.states  # the result does not count pending messages

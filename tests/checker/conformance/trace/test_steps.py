@@ -294,7 +294,7 @@ def test_a_difference_is_listed_once_and_counted(tmp_path: Path) -> None:
 
 def test_an_unknown_rule_is_not_allowed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["judge", "trace", str(written(tmp_path, BEHIND)), "--allow", "Timeouts"]) == 2
-    assert "'Timeouts': expected a condition or an action, such as Timeout\n" in capsys.readouterr().err
+    assert "'Timeouts': did you mean 'Timeout'?\n" in capsys.readouterr().err
     etcd = ROOT / "tests/data/traces/cases/00-base.ndjson"
     assert main(["judge", "trace", str(etcd), "--format", "etcd", "--allow", "Timeout"]) == 2
     assert "the format etcd does not support --allow" in capsys.readouterr().err
