@@ -7,7 +7,7 @@ import sys
 from collections.abc import Sequence
 
 from adapters import faulty, toolchains
-from adapters.library import build, describe, library_names
+from adapters.catalogue import build, describe, library_names
 from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.errors import RaftproofError, UsageError
@@ -84,7 +84,7 @@ def print_libraries() -> None:
     print(row("NAME", "LIBRARY", "VERSION", "TOOLCHAIN", "JUDGED BY"))
     for name in library_names():
         description = describe(name)
-        print(row(name, description.library, description.version, description.toolchain, description.mode))
+        print(row(name, description.name, description.version, description.toolchain, description.mode))
     print("\nTo build and judge one: python -m adapters NAME. More: python -m adapters --help")
 
 

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from adapters import library, toolchains
+from adapters.catalogue import ADAPTERS, describe, library_names
 from adapters.cli import main
-from adapters.library import ADAPTERS, describe, library_names
 from tests.support import toolchains as support
 
 
@@ -45,7 +45,7 @@ def test_an_injected_fault_is_rejected(mine: Path) -> None:
 
 
 def test_adapter_options_replace_those_of_the_description(mine: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    (mine / "adapter.toml").write_text('library = "x"\ntoolchain = "c"\narguments = ["a"]\noptions = ["b"]')
+    (mine / "adapter.toml").write_text('name = "x"\ntoolchain = "c"\narguments = ["a"]\noptions = ["b"]')
     for options, expected in (([], "a b"), (["--", "--c"], "a --c"), (["--"], "a")):
         assert main(["mine", "--build", *options]) == 0
         assert capsys.readouterr().out.endswith(f"mine {expected}\n")

@@ -4,8 +4,8 @@ import subprocess
 
 import pytest
 
+from adapters.catalogue import describe, library_names
 from adapters.cli import main
-from adapters.library import describe, library_names
 from raftproof.conformance import judge_script
 from tests.support.toolchains import adapter
 

@@ -5,8 +5,8 @@ from collections.abc import Callable
 
 import pytest
 
+from adapters.catalogue import ADAPTERS
 from adapters.faulty import FAULTS, with_fault
-from adapters.library import ADAPTERS
 from adapters.toolchains import python_command
 from raftproof.cli.main import main
 from raftproof.conformance import ScriptedCluster, judge_lockstep, scripted

@@ -14,7 +14,7 @@ ADAPTERS = Path(__file__).parent
 class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The fields of adapter.toml."""
 
-    library: str
+    name: str
     """The name of the library, as its authors write it."""
     toolchain: Literal["c", "go", "rust", "java", "node", "python"]
     version: str = ""
