@@ -81,11 +81,12 @@ def main(arguments: Sequence[str]) -> int:
 
 def print_libraries() -> None:
     row = "{:<16}{:<16}{:<17}{:<11}{}".format
-    print(row("NAME", "LIBRARY", "VERSION", "TOOLCHAIN", "JUDGED BY"))
+    rows = [row("NAME", "LIBRARY", "VERSION", "TOOLCHAIN", "JUDGED BY")]
     for name in library_names():
         description = describe(name)
-        print(row(name, description.name, description.version, description.toolchain, description.mode))
+        rows.append(row(name, description.name, description.version, description.toolchain, description.mode))
     print("\nTo build and judge one: python -m adapters NAME. More: python -m adapters --help")
+    print("\n".join(rows))
 
 
 def adapter_command(name: str, options: Sequence[str] | None, fault: str | None) -> list[str]:

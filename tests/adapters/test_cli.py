@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from adapters import library, toolchains
+from adapters import catalogue, toolchains
 from adapters.catalogue import ADAPTERS, describe, library_names
 from adapters.cli import main
 from tests.support import toolchains as support
@@ -17,7 +17,7 @@ def mine(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     """Return the folder of a new library "mine": a copy of the template, as README.md describes."""
     if shutil.which("cc") is None:
         support.missing("cc is not installed")
-    monkeypatch.setattr(library, "ADAPTERS", tmp_path)
+    monkeypatch.setattr(catalogue, "ADAPTERS", tmp_path)
     monkeypatch.setattr(toolchains, "BUILD", tmp_path / "build")
     yield shutil.copytree(ADAPTERS / "templates/c", tmp_path / "mine")
     toolchains.c_program.cache_clear()
