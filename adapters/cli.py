@@ -85,7 +85,7 @@ def print_libraries() -> None:
     for name in library_names():
         description = describe(name)
         rows.append(row(name, description.name, description.version, description.toolchain, description.mode))
-    print("\nTo build and judge one: python -m adapters NAME. More: python -m adapters --help")
+    rows.append("\nTo build and judge one: python -m adapters NAME. More: python -m adapters --help")
     print("\n".join(rows))
 
 

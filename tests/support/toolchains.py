@@ -10,7 +10,7 @@ from typing import NoReturn
 
 import pytest
 
-from adapters import library, toolchains
+from adapters import catalogue, toolchains
 from tests.conftest import ROOT
 
 
@@ -31,7 +31,7 @@ def building() -> Iterator[None]:
 def adapter(name: str, *options: str) -> list[str]:
     """Return the command of the adapter in a folder of adapters/, with exactly these options."""
     with building():
-        return [*library.build(name), *options]
+        return [*catalogue.build(name), *options]
 
 
 def go_program(folder: Path, name: str, package: str = ".", command: tuple[str, ...] = ("build",)) -> Path:
