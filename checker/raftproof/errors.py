@@ -52,7 +52,7 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
         known: All valid names.
         advice: The text if no name is similar. By default, it lists all names; for a long list, say where it is.
 
-    Example:
+    Examples:
         >>> print(unknown_name("mode", "exakt", ["covering", "exact"]))
         unknown mode 'exakt': did you mean 'exact'?
         >>> print(unknown_name("mode", "quick", ["covering", "exact"]))

@@ -107,7 +107,7 @@ def check(
         UsageError: An argument is invalid, or the mode cannot decide one of the properties.
         ModelError: The model returns invalid values, is not deterministic, or is not as symmetric as it declares.
 
-    Example:
+    Examples:
         >>> from raftproof import Step, System, always
         >>> class Counter:
         ...     def initial(self, pid): return 0

@@ -78,7 +78,7 @@ def state_graph(
         TooManyStatesError: There are more than `max_states` states.
         ModelError: The system cannot be explored.
 
-    Example:
+    Examples:
         >>> from raftproof import Step, System
         >>> class Switch:
         ...     def initial(self, pid): return False

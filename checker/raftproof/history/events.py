@@ -45,7 +45,7 @@ class Operation:
         key: The key, if the store has keys.
         value: The argument, such as the value to write.
 
-    Example:
+    Examples:
         >>> print(Operation("cas", "x", (1, 2)))
         cas "x" [1 2]
     """

@@ -89,7 +89,7 @@ def judge_history(
         UsageError: The format, model or consistency is unknown, or a limit is invalid.
         ModelError: A model of your own has a state that is not hashable, or a read that changes the state.
 
-    Example:
+    Examples:
         >>> events = [
         ...     ClientEvent("invoke", 0, "write", value=1),
         ...     ClientEvent("ok", 0, "write"),

@@ -181,7 +181,7 @@ def always(
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> exclusive = always("One Holder", lambda a, b: not (a == b == "holding"), over="pair")
         >>> exclusive.predicate("holding", "waiting")
         True
@@ -214,7 +214,7 @@ def always_step(
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> from raftproof import Step
         >>> monotonic = always_step("Never Decreases", lambda before, input, step: step.state >= before)
         >>> monotonic.predicate(2, "reset", Step(0))
@@ -252,7 +252,7 @@ def sometimes(
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> sometimes("The lock is taken", lambda state: state == "holding").predicate("holding")
         True
     """
@@ -279,7 +279,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> recoverable("Can Finish", lambda state: state == "done").goal_scope
         'some process'
     """
@@ -303,7 +303,7 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> no_deadlock(unless=lambda state: state == "done").name
         'No Deadlock'
     """
@@ -332,7 +332,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> eventually("Finishes", lambda state: state == "done", unfair=lambda input: input == "crash").goal_scope
         'some process'
     """
@@ -357,7 +357,7 @@ def leads_to(
     Raises:
         ValueError: The name is empty, or the arguments do not fit together.
 
-    Example:
+    Examples:
         >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").witness.name
         "The trigger of 'Served' occurs"
     """

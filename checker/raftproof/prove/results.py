@@ -44,7 +44,7 @@ def verdict_of(outcomes: Iterable[Outcome]) -> Verdict:
     Returns:
         "refuted" if any theorem is refuted, "proved" if there are some and all are proved, else "inconclusive".
 
-    Example:
+    Examples:
         >>> verdict_of([])
         'inconclusive'
     """

@@ -55,7 +55,7 @@ class Bounds:
     Raises:
         UsageError: A value is invalid. The text names the bound.
 
-    Example:
+    Examples:
         >>> Bounds(servers=5, crashes=1).as_options()
         '--servers 5 --terms 2 --entries 1 --crashes 1'
     """

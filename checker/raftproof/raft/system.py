@@ -36,7 +36,7 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
     Raises:
         UsageError: The constructor of `variant` refuses the bounds.
 
-    Example:
+    Examples:
         >>> from raftproof.engine import check
         >>> from raftproof.raft import raft_properties
         >>> bounds = Bounds(servers=2, terms=1, entries=0)

@@ -25,7 +25,7 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
     Returns:
         The verdict, the figures, the properties, and the steps of the counterexample if there is one.
 
-    Example:
+    Examples:
         >>> from raftproof import Process, Step, System, always, check
         >>> class Switch(Process):
         ...     def initial(self, pid):
@@ -60,7 +60,7 @@ def assert_holds(result: Result, labels: Labels | None = None) -> None:
     Raises:
         VerificationError: The verdict is another one. It is an `AssertionError` with the text of `describe`.
 
-    Example:
+    Examples:
         >>> from raftproof import always, check
         >>> from raftproof.raft import Bounds, raft_system
         >>> system = raft_system(Bounds(servers=1, terms=1, entries=0, crashes=0))

@@ -92,7 +92,7 @@ def judge_lockstep(
         AdapterError: The adapter breaks the protocol.
         UsageError: An argument is invalid, the command cannot be started, or `save` cannot be written.
 
-    Example:
+    Examples:
         >>> import sys
         >>> adapter = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
         >>> judge_lockstep(adapter, steps=100, seed=1).verdict
@@ -265,7 +265,7 @@ def replay_lockstep(
         FormatError: The file is not a valid schedule.
         UsageError: An argument is invalid, or the command cannot be started.
 
-    Example:
+    Examples:
         Save a short schedule of a known bug, and repeat it.
 
         >>> import sys, tempfile

@@ -50,7 +50,7 @@ def judge_script(
         UsageError: The script or a name in `allow` is unknown, or the command cannot be started.
         AdapterError: The adapter breaks the protocol.
 
-    Example:
+    Examples:
         >>> import sys
         >>> reference = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
         >>> judge_script([*reference, "--mutant", "commit-old-terms"], "figure-8").rejection.rule

@@ -251,7 +251,7 @@ def scripted(
         UsageError: The command cannot be started.
         AdapterError: The adapter breaks the protocol.
 
-    Example:
+    Examples:
         >>> import sys
         >>> reference = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
         >>> with scripted(reference) as cluster:

@@ -51,7 +51,7 @@ def judge_trace(
         FormatError: The file cannot be read, or a line is invalid.
         UsageError: The format, the network or a name in `allow` is unknown, or the format etcd is used with `allow`.
 
-    Example:
+    Examples:
         A server forgets its term in a crash.
 
         >>> import json, tempfile

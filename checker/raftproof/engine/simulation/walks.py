@@ -157,7 +157,7 @@ def simulate(
         UsageError: An argument is invalid, or a property needs all states.
         ModelError: The model returns invalid values, or was found not to be deterministic.
 
-    Example:
+    Examples:
         >>> from raftproof import Step, System, always
         >>> class Counter:
         ...     def initial(self, pid): return 0

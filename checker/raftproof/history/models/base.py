@@ -71,7 +71,7 @@ class Model:
     A model needs `functions`, `initial` and `step`. The other methods check the input, or make the search faster. It
     has no mutable state: `step` is a pure function, and its results are cached.
 
-    Example:
+    Examples:
         >>> from raftproof.history import ClientEvent, judge_history
         >>> class Tickets(Model):
         ...     functions = frozenset({"take"})
@@ -360,7 +360,7 @@ class Register(SingleValueModel):
     Args:
         first: The initial value.
 
-    Example:
+    Examples:
         >>> model = Register(0)
         >>> model.show(model.step(model.initial(), Operation("cas", value=(0, 5)), True))
         '5'
@@ -378,7 +378,7 @@ class KeyValue(SingleValueModel):
     Args:
         absent: The value of a deleted or unwritten key: nil, or the empty string as in Porcupine's logs.
 
-    Example:
+    Examples:
         >>> model = KeyValue("")
         >>> print(model.show(model.step(model.initial(), Operation("append", "k", "a"), None)))
         "a"

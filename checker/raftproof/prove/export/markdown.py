@@ -44,7 +44,7 @@ def specification_text(specification: Specification = RAFT) -> str:
     Returns:
         The text of the document.
 
-    Example:
+    Examples:
         >>> specification_text().splitlines()[0]
         '# The specification of Raft'
     """

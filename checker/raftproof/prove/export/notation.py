@@ -270,7 +270,7 @@ def formula_text(expression: Expression) -> str:
     Returns:
         The text, with as few parentheses as the precedence allows.
 
-    Example:
+    Examples:
         >>> from raftspec.raft import for_all, implies, member, n, p, q, votes_granted
         >>> formula_text(for_all([p], implies(member[p, q], votes_granted[n, p])))
         '∀ p: member[p, q] ⇒ votes_granted[n, p]'

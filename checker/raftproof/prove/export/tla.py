@@ -101,7 +101,7 @@ def tla_module(specification: Specification = RAFT, name: str = "Raft") -> str:
     Raises:
         UsageError: The name is not valid in TLA+.
 
-    Example:
+    Examples:
         >>> " MODULE Raft " in tla_module()
         True
     """
@@ -122,7 +122,7 @@ def tla_config(specification: Specification = RAFT, model: TlcModel | None = Non
     Raises:
         UsageError: The name is not valid in TLA+.
 
-    Example:
+    Examples:
         >>> "Server = {s1, s2, s3}" in tla_config(model=TlcModel(servers=3))
         True
     """

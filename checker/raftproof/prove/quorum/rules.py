@@ -136,7 +136,7 @@ def check_quorum_rule(
     Raises:
         UsageError: A rule is invalid or divides by zero for some n >= 1, or `rule` is combined with another one.
 
-    Example:
+    Examples:
         >>> check_quorum_rule("n // 2 + 1").verdict
         'proved'
         >>> half = check_quorum_rule("(n + 1) // 2")

@@ -52,7 +52,7 @@ def prove_quorums() -> tuple[Outcome, ...]:
     Returns:
         One outcome for each theorem. A theorem that Z3 refutes or cannot decide raises nothing: see its `verdict`.
 
-    Example:
+    Examples:
         >>> verdicts = {outcome.name: outcome.verdict for outcome in prove_quorums()}
         >>> verdicts["Any two quorums share a server"]
         'proved'

@@ -91,7 +91,7 @@ def check_weights(
     Raises:
         UsageError: A weight or a rule is invalid, or `rule` is combined with another one.
 
-    Example:
+    Examples:
         >>> result = check_weights([2, 1, 1, 1])
         >>> result.verdict, result.survives
         ('proved', 1)

@@ -108,7 +108,7 @@ def prove_raft(
     Raises:
         ModelError: The specification is not well formed.
 
-    Example:
+    Examples:
         >>> proof = prove_raft()  # doctest: +SKIP
         >>> {outcome.verdict for outcome in proof.outcomes}  # doctest: +SKIP
         {'proved'}

@@ -14,7 +14,7 @@ from raftspec.properties import RaftProperty
 class Mutant:
     """A changed rule: a known bug, or a harmless choice.
 
-    Example:
+    Examples:
         >>> mutant = mutant_named("commit-old-terms")
         >>> mutant.violates, mutant.refused
         ('Leader Completeness', 'AdvanceCommitIndex')
@@ -61,7 +61,7 @@ def mutant_named(name: str) -> Mutant:
     Raises:
         UsageError: No mutant has this name.
 
-    Example:
+    Examples:
         >>> mutant_named("forget-log").description
         'The log is kept in memory only.'
     """

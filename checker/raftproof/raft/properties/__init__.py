@@ -31,7 +31,7 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
     Returns:
         The properties, the most important first: if a step violates several, the first one is reported.
 
-    Example:
+    Examples:
         >>> [each.name for each in safety(Bounds(servers=5))][:3]
         ['Election Safety', 'Log Matching', 'Leader Completeness']
     """
@@ -71,7 +71,7 @@ def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
         The properties of `safety`, then the situations that a check within the bounds must reach. Linearizable Reads is
         left out without reads, because nothing could violate it.
 
-    Example:
+    Examples:
         >>> names = [each.name for each in raft_properties(Bounds(crashes=1))]
         >>> "A server restarts after a vote" in names, "Linearizable Reads" in names
         (True, False)

@@ -48,7 +48,7 @@ def picture(judgement: HistoryJudgement) -> str:
     Returns:
         The content of an SVG file, for light and dark mode.
 
-    Example:
+    Examples:
         >>> from raftproof.history import ClientEvent, judge_history
         >>> events = [ClientEvent("invoke", 0, "read"), ClientEvent("ok", 0, "read", result=7)]
         >>> "The history is not linearizable" in picture(judge_history(events))

@@ -41,7 +41,7 @@ def explorer(
         UsageError: The extra `explorer` is not installed, the port is busy, or the counterexample is of another system.
         ModelError: `draw` raises an exception.
 
-    Example:
+    Examples:
         >>> from raftproof.raft import Bounds, raft_system
         >>> explorer(raft_system(Bounds()), draw=lambda node: {"term": node.server.current_term})  # doctest: +SKIP
         The explorer is at http://127.0.0.1:40123/ (Ctrl-C stops it)
@@ -68,7 +68,7 @@ def html_report(
     Raises:
         ModelError: `draw` raises an exception.
 
-    Example:
+    Examples:
         >>> from raftproof import always, check
         >>> from raftproof.raft import Bounds, raft_system
         >>> system = raft_system(Bounds(servers=1))
