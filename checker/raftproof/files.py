@@ -62,13 +62,19 @@ def require_writable(*targets: str | Path | None) -> None:
     """
     for path in (Path(target) for target in targets if target not in (None, "-")):
         try:
-            if path.is_file() or path.is_dir():
-                path.open("a", encoding="utf-8").close()
-            elif not path.exists():  # do not open a pipe: its reader would see the end of the file
-                folder = next(parent for parent in path.parents if parent.exists())
-                TemporaryFile(dir=folder).close()
+            try_writing(path)
         except OSError as error:
             raise UsageError(f"cannot write {path}: {error.strerror}") from error
+
+
+def try_writing(path: Path) -> None:
+    try:
+        path.stat()  # unlike `exists`, it reports a name that is too long
+    except FileNotFoundError:
+        folder = next(parent for parent in path.parents if parent.exists())
+        TemporaryFile(dir=folder).close()
+    if path.is_file() or path.is_dir():  # do not open a pipe: its reader would see the end of the file
+        path.open("a", encoding="utf-8").close()
 
 
 def require_folder(folder: Path | None, option: str) -> None:

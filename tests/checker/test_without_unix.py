@@ -13,7 +13,7 @@ from tests.conftest import ROOT
 WITHOUT_UNIX = """
 import os, signal, sys
 
-import numpy  # it asks the real system about itself
+import asyncio, numpy  # they ask the real system about itself
 
 for module in ("resource", "fcntl", "pwd", "grp", "termios"):
     sys.modules[module] = None

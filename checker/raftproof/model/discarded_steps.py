@@ -1,4 +1,4 @@
-"""Finds a forgotten `return` before `Step(...)` in the source code of a process.
+"""Finds a forgotten `return` before a step in the source code of a process.
 
 No search can find this mistake: a `step` that returns None rightly says that the input is not enabled. The states
 behind the lost step would stay unexplored, and the verdict would be a wrong "holds".
@@ -7,32 +7,81 @@ behind the lost step would stay unexplored, and the verdict would be a wrong "ho
 import ast
 import inspect
 import textwrap
+from collections.abc import Iterator
+from contextlib import suppress
 from functools import lru_cache
-from types import CodeType
+from types import CodeType, FunctionType
+from typing import NamedTuple
 
 from raftproof.errors import ModelError
+from raftproof.model.process import Step
+
+
+class Call(NamedTuple):
+    """A call in a function. `callee` is None if the source does not tell what is called."""
+
+    callee: object
+    line: int
+    is_discarded: bool
 
 
 def refuse_discarded_steps(process: object) -> None:
-    """Raise ModelError if a method of the process has `Step(...)` as a statement of its own."""
-    for name, method in inspect.getmembers_static(type(process), inspect.isfunction):
-        code = method.__code__
-        if "Step" in code.co_names and (line := _line_of_discarded_step(code)):
-            raise ModelError(
-                f"{code.co_filename}:{line}: {type(process).__name__}.{name} creates a Step and discards it: "
-                "expected `return Step(...)`"
-            )
+    """Raise ModelError if a statement of the process, or of a function that it calls, only creates a step."""
+    calls: dict[FunctionType, list[Call]] = {}
+    pending = [method for _, method in inspect.getmembers_static(type(process), inspect.isfunction)]
+    while pending:
+        function = pending.pop()
+        if isinstance(function, FunctionType) and function not in calls:
+            calls[function] = list(calls_of(function, process))
+            pending += [call.callee for call in calls[function]]
+    makers = step_makers(calls)
+    for function, made in calls.items():
+        for call in made:
+            if call.is_discarded and any(call.callee is maker for maker in makers):
+                raise ModelError(
+                    f"{function.__code__.co_filename}:{call.line}: {function.__qualname__} creates a Step and "
+                    "discards it: expected `return` before it"
+                )
 
 
-@lru_cache(maxsize=1024)
-def _line_of_discarded_step(code: CodeType) -> int | None:
+def step_makers(calls: dict[FunctionType, list[Call]]) -> list[object]:
+    """Return Step, and the functions that use the result of one of these."""
+    makers: list[object] = [Step]
+    for maker in makers:  # grows meanwhile
+        makers += [
+            function
+            for function, made in calls.items()
+            if function not in makers and any(call.callee is maker and not call.is_discarded for call in made)
+        ]
+    return makers
+
+
+def calls_of(function: FunctionType, process: object) -> Iterator[Call]:
+    code = function.__code__
+    names = dict(function.__globals__)
+    for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
+        with suppress(ValueError):  # not bound yet
+            names[name] = cell.cell_contents
+    names["self"] = process
+    for path, line, is_discarded in written_calls(code):
+        callee = names.get(path[0])
+        for attribute in path[1:]:
+            look_up = getattr if inspect.ismodule(callee) else inspect.getattr_static  # run no property
+            callee = look_up(callee, attribute, None)
+        yield Call(callee.__func__ if isinstance(callee, staticmethod | classmethod) else callee, line, is_discarded)
+
+
+@lru_cache(maxsize=4096)
+def written_calls(code: CodeType) -> tuple[tuple[list[str], int, bool], ...]:
+    """Return for each call its dotted name, its line, and whether it is a statement of its own."""
     try:
         lines, first_line = inspect.getsourcelines(code)
-        tree = ast.parse(textwrap.dedent("".join(lines)))
+        nodes = list(ast.walk(ast.parse(textwrap.dedent("".join(lines)))))
     except (OSError, SyntaxError):  # typed at a prompt, or a lambda within a longer statement
-        return None
-    for statement in ast.walk(tree):
-        match statement:
-            case ast.Expr(value=ast.Call(func=ast.Name(id="Step") | ast.Attribute(attr="Step"))):
-                return first_line + statement.lineno - 1
-    return None
+        return ()
+    statements = {node.value for node in nodes if isinstance(node, ast.Expr)}
+    return tuple(
+        (ast.unparse(node.func).split("."), first_line + node.lineno - 1, node in statements)
+        for node in nodes
+        if isinstance(node, ast.Call)
+    )

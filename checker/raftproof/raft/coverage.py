@@ -10,7 +10,7 @@ import linecache
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple
@@ -86,14 +86,14 @@ def arcs_of(bounds: Bounds, variant: type[Raft], steps: Iterable[tuple[Any, Any]
     for node, given in inputs.items():
         given += process.ignored_inputs(node)
     files = source_files(variant)
-    measurement = new_measurement(files.values())
-    with measurement.collect():
-        bounds.raft(variant).start(0)
-        for node, given in inputs.items():
-            for input in given:
-                process.step(node, input)
-    data = measurement.get_data()
-    return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ())
+    with new_measurement(files.values()) as measurement:
+        with measurement.collect():
+            bounds.raft(variant).start(0)
+            for node, given in inputs.items():
+                for input in given:
+                    process.step(node, input)
+        data = measurement.get_data()
+        return frozenset((module, *arc) for module, file in files.items() for arc in data.arcs(file) or ())
 
 
 def coverage_of(arcs: Iterable[Arc], variant: type[Raft], bounds: Bounds | None = None) -> Coverage:
@@ -134,9 +134,9 @@ def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple
     """Yield the file, the name and the report of each rule in use. A changed rule has the name of its class, too."""
     classes = {each.__name__ for each in variant.__mro__}
     for module, file in source_files(variant).items():
-        measurement = new_measurement([file])
-        measurement.get_data().add_arcs({file: [(source, target) for name, source, target in arcs if name == module]})
-        with TemporaryDirectory() as folder:
+        taken = [(source, target) for name, source, target in arcs if name == module]
+        with new_measurement([file]) as measurement, TemporaryDirectory() as folder:
+            measurement.get_data().add_arcs({file: taken})
             path = Path(folder) / "coverage.json"
             measurement.json_report([file], outfile=str(path))
             (of_file,) = json.loads(path.read_bytes())["files"].values()
@@ -159,12 +159,16 @@ def source_files(variant: type[Raft]) -> dict[str, str]:
     return files
 
 
-def new_measurement(files: Iterable[str]) -> coverage.Coverage:
+@contextmanager
+def new_measurement(files: Iterable[str]) -> Iterator[coverage.Coverage]:
     patterns = [re.sub(r"[\[\]*]", "?", file) for file in files]
     measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=patterns)
     measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer", "no-sysmon"])
     measurement.set_option("report:exclude_lines", [r"^\s*raise\b"])  # a step that raises is a violation
-    return measurement
+    try:
+        yield measurement
+    finally:
+        measurement.get_data().close(force=True)  # an SQLite database in memory
 
 
 def options_for(words: str, bounds: Bounds | None) -> str:

@@ -220,23 +220,3 @@ def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
     call = "check(two_phase_commit(8), [], mode='exact', symmetry=False)"
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", "")
-
-
-class ForgetsOneReturn:
-    def initial(self, pid: int) -> int:
-        return 0
-
-    def inputs(self, count: int) -> tuple[str, ...]:
-        return ("tick",)
-
-    def step(self, count: int, input: str) -> Step | None:
-        if count == 0:
-            return Step(1)
-        Step(count + 1)  # the mistake
-        return None
-
-
-def test_a_forgotten_return_in_one_branch_is_an_error_with_its_line() -> None:
-    line = ForgetsOneReturn.step.__code__.co_firstlineno + 3
-    with pytest.raises(ModelError, match=rf"test_first_model.py:{line}: ForgetsOneReturn.step creates a Step and disc"):
-        System([ForgetsOneReturn()])

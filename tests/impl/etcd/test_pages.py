@@ -177,6 +177,7 @@ messages = st.one_of(
 )
 
 
+@pytest.mark.filterwarnings("ignore:invalid character:FutureWarning")  # protobuf's reader, on Python 3.15
 @given(message=messages, again=messages)
 def test_messages_are_the_same_when_written_as_json_and_read(message: rpc.Member, again: rpc.Member) -> None:
     """Read as protobuf's own reader would, under both spellings of names, and one after the other."""

@@ -64,7 +64,8 @@ class Etcd:
         try:
             return urllib.request.urlopen(urllib.request.Request(self.url + path, data), timeout=20)
         except urllib.error.HTTPError as refusal:
-            response = json.load(refusal)
+            with refusal:
+                response = json.load(refusal)
             raise RequestError(Code(response["code"]), response["message"]) from None
 
     def lease(self, id: int) -> tuple[int, list[bytes]]:

@@ -40,7 +40,8 @@ class Client(NamedTuple):
                 found: dict[str, Any] = json.load(response)
                 return found
         except urllib.error.HTTPError as error:
-            response = json.load(error)
+            with error:
+                response = json.load(error)
             raise GatewayError(response["error"], response["code"]) from error
 
     def put(self, key: str, value: str) -> int:

@@ -17,7 +17,7 @@ import math
 import struct
 import zlib
 from pathlib import Path
-from typing import NamedTuple
+from typing import Annotated, NamedTuple
 
 import msgspec
 
@@ -190,7 +190,7 @@ class SegmentHeader(Value, frozen=True):
     identity: Identity
     segment: int
     first_record: int
-    previous_checksum: int
+    previous_checksum: Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
     hard: HardState
 
     def encoded(self) -> bytes:

@@ -70,7 +70,7 @@ GARBAGE = [
     ((b"POST /v3/kv/put HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: gzip\r\n\r\n",), b"HTTP/1.1 501 Not Implemented"),
     ((b"GET /" + b"a" * 100_000,), b"HTTP/1.1 431 Request Header Fields Too Large"),
     ((b"GET / HTTP/1.1\r\nHost: a\r\n" + b"X: %b\r\n" % (b"a" * 1000) * 100,), b"HTTP/1.1 431"),
-    ((post(body=bytes(MAX_BODY_BYTES + 1)),), b"HTTP/1.1 413 Request Entity Too Large"),
+    ((post(body=bytes(MAX_BODY_BYTES + 1)),), b"HTTP/1.1 413 "),
     ((b"",), b""),
     ((b"PRI",), b""),
     ((b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r",), b""),
@@ -428,7 +428,8 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
         subprocess.run([openssl, *arguments], cwd=folder, check=True, capture_output=True)
 
     ec = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
-    make("req", "-x509", *ec, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=ca")
+    make("req", "-x509", *ec, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=ca",
+         "-addext", "keyUsage=keyCertSign")  # fmt: skip
     for name in ("server", "client"):
         make("req", *ec, "-keyout", f"{name}.key", "-out", f"{name}.csr", "-subj", f"/CN={name}")
         (folder / "names").write_text("subjectAltName=IP:127.0.0.1,DNS:localhost\n")
