@@ -169,10 +169,13 @@ class Budget:
     def seconds(self) -> float:
         return time.monotonic() - self._start
 
+    def _counted_seconds(self) -> float:
+        return (self._paused_at or SEARCH_CLOCK.now()) - self._counted_from
+
     def remaining_limits(self) -> Limits:
         """Return the limits with the time that is left."""
         most = self._limits.max_seconds
-        return replace(self._limits, max_seconds=most and max(0, most - self.seconds))
+        return replace(self._limits, max_seconds=most and max(0, most - self._counted_seconds()))
 
     def note(self, text: str) -> bool:
         """Report a slow task; return whether anybody gets reports."""
@@ -189,8 +192,7 @@ class Budget:
             self._progress(Progress(states, transitions, depth, frontier, now - self._start, round=self.round))
         if limits.max_states is not None and states > limits.max_states:
             return f"max_states={limits.max_states}"
-        counted_s = (self._paused_at or SEARCH_CLOCK.now()) - self._counted_from
-        if limits.max_seconds is not None and counted_s >= limits.max_seconds:
+        if limits.max_seconds is not None and self._counted_seconds() >= limits.max_seconds:
             return f"max_seconds={limits.max_seconds:g}"
         if limits.max_memory is not None and used_memory() >= limits.max_memory:
             return f"max_memory={limits.max_memory}"

@@ -70,3 +70,11 @@ def test_answers_of_adapters() -> None:
     recorder = Recorder()
     judge_adapter(recorder, PLAN)
     fuzz(lambda data: str(judge_adapter(Repeater(data), PLAN)), [b"\n".join(recorder.lines)], (AdapterError,))
+
+
+def test_a_first_start_that_is_rejected_ends_the_run() -> None:
+    """The other servers have no state then. The scheduler once looked for a leader among them."""
+    recorder = Recorder()
+    judge_adapter(recorder, PLAN)
+    begin = recorder.lines[0].replace(b'"commit":0', b'"commit":1', 1)
+    assert judge_adapter(Repeater(b"\n".join([begin] * 100)), PLAN).verdict == "reject"

@@ -28,7 +28,7 @@ class Call(NamedTuple):
 def refuse_discarded_steps(process: object) -> None:
     """Raise ModelError if a statement of the process, or of a function that it calls, only creates a step."""
     calls: dict[FunctionType, list[Call]] = {}
-    pending = [method for _, method in inspect.getmembers_static(type(process), inspect.isfunction)]
+    pending: list[object] = [method for _, method in inspect.getmembers_static(type(process), inspect.isfunction)]
     while pending:
         function = pending.pop()
         if isinstance(function, FunctionType) and function not in calls:

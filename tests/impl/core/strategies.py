@@ -135,7 +135,7 @@ def servers(draw: st.DrawFn, id: int | None = None) -> ServerState:
         voted_for = draw(st.sampled_from([None, *range(SERVERS)]))
         leader = draw(st.sampled_from([None, *others]))
         return ServerState(**common, voted_for=voted_for, leader_id=leader)
-    if role is Role.CANDIDATE:
+    if role is not Role.LEADER:
         return ServerState(**common, voted_for=id, votes_granted=frozenset({id}))
     last = log.last_index
     match_index = [last if s == id else draw(st.integers(0, last)) for s in range(SERVERS)]

@@ -113,7 +113,8 @@ class LockstepRun:
 
     @property
     def up(self) -> list[str]:
-        return [server for server in self.servers if server not in self.down]
+        """The running servers. If the first start of one is rejected, some never start."""
+        return [server for server in self.servers if server in self.states and server not in self.down]
 
     def execute(self, event: LockstepEvent) -> bool:
         """Execute an event; return whether it was possible and had an effect.

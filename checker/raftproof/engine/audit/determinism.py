@@ -92,7 +92,7 @@ def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequ
 
     def reset() -> None:
         for change in changes:
-            change.reset()
+            change.set_to_first()
 
     try:
         items_per_reset = sum(change.size for change in changes)
@@ -102,7 +102,7 @@ def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequ
         names = ", ".join(dict.fromkeys(map(str, changes)))
         raise ModelError(f"the model changes {names}: expected all data in states or the ghost; {error}") from error
     for change in changes:
-        change.restore()
+        change.set_to_last()
 
 
 class Repetition:

@@ -51,13 +51,13 @@ class Change(NamedTuple):
 
     @property
     def size(self) -> int:
-        """The number of items that `reset` copies, roughly."""
+        """The number of items that `set_to_first` copies, roughly."""
         return 1 + (len(self.first) if isinstance(self.first, MUTABLE) else 0)
 
-    def reset(self) -> None:
+    def set_to_first(self) -> None:
         self._assign(copy_of(self.first))
 
-    def restore(self) -> None:
+    def set_to_last(self) -> None:
         self._assign(self.last)
 
     def _assign(self, value: Any) -> None:

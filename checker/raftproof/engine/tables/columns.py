@@ -52,7 +52,7 @@ class Interner(Generic[T]):
 
 
 class ExactInterner(Interner[T]):
-    """An interner that tells apart values that are equal but not identical. A model may treat them differently.
+    """An interner that tells apart values that are equal but differ in a type, such as 1 and True.
 
     >>> values = ExactInterner()
     >>> [values.number(value) for value in (1, True, 1)]

@@ -13,8 +13,10 @@ So a step that the scenario always forbids is never a violation, even if it rais
 count.
 
 With symmetry, every value is numbered together with all its permutations, so that a kernel can permute it by a lookup.
-The model's symmetry is not trusted: every step is executed again under the permutations `Symmetry.step_probes`. If the
-results do not match, that is a ModelError.
+The model's symmetry is not trusted: every step is executed again under some permutations, the *probes*
+(`Symmetry.step_probes`). If the results do not match, that is a ModelError.
+
+The first step with a notice is its *example*. The scenario sees it in place of all other steps with that notice.
 """
 
 from collections.abc import Callable, Iterable
@@ -323,7 +325,7 @@ class Tables:
         result = self.semantics.step(pid, before, input)
         if isinstance(result, Exception):
             return self._new_raising_step(node, input)
-        permuted = [self._verify_permuted(node, input, result, probe) for probe in self.symmetry.step_probes]
+        permuted = [self._verify_permuted(node, input, result, each) for each in self.symmetry.step_probes]
         if result is None:
             return DISABLED
         probed = [ExecutedStep(pid, before, input, result), *permuted]
@@ -361,7 +363,7 @@ class Tables:
         return permuted
 
     def _number_notice(self, probed: list[ExecutedStep]) -> int:
-        """Return the notice of the step that gets the next number, given under each probe.
+        """Return the number of a new step's notice. `probed` is that step itself, and then under each probe.
 
         A plain scenario may read anything in a step, so each step is its own notice.
         """
@@ -371,7 +373,8 @@ class Tables:
             return self.notices.number(step)
         noticed = [self._scenario.notice(*executed) for executed in probed]
         notice = NO_NOTICE if noticed[0] is None else self.notices.number(noticed[0])
-        if notice == len(self._examples):
+        is_new_notice = notice == len(self._examples)
+        if is_new_notice:
             self._examples.append(step)
             self._probed_notices[step] = noticed
         # The scenario sees only the example of a notice. So this step must agree with it under each probe too.
