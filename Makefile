@@ -29,7 +29,7 @@ test: $(VENV)/installed-dev
 	$(PYTEST)
 
 thorough: $(VENV)/installed-dev
-	$(PIP) --editable '.[distributed,docs]'
+	$(PIP) --editable '.[distributed,docs,second-opinion]'
 	THOROUGH=1 KILLS=200 $(PYTEST)
 
 coverage: $(VENV)/installed-dev

@@ -59,6 +59,7 @@ nav:
       - Simulate a large cluster: guides/simulate.md
       - Check larger bounds: guides/large.md
       - Count failures: guides/fault-tolerance.md
+      - Prove your rules: guides/prove-rules.md
       - Prove a quorum rule: guides/quorums.md
       - Test another Raft, step by step: guides/lockstep.md
       - Test another Raft with vectors: guides/vectors.md
@@ -78,6 +79,7 @@ nav:
       - Conditions: reference/conditions.md
       - Compatibility with etcd: reference/compatibility.md
       - The specification of Raft: reference/specification.md
+      - Supported Python: reference/supported-python.md
       - Performance: reference/performance.md
   - Design:
       - Four behaviours to know: design/stories.md

@@ -69,7 +69,7 @@ if TYPE_CHECKING:
         recoverable,
         sometimes,
     )
-    from raftproof.prove import check_quorum_rule, check_weights, prove_quorums, prove_raft
+    from raftproof.prove import check_quorum_rule, check_weights, prove_code, prove_quorums, prove_raft
     from raftproof.report import assert_holds, describe
     from raftproof.report.web import explorer, html_report
 
@@ -117,6 +117,7 @@ __all__ = [
     "judge_trace",
     "leads_to",
     "no_deadlock",
+    "prove_code",
     "prove_quorums",
     "prove_raft",
     "recoverable",

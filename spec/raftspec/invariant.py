@@ -1,7 +1,7 @@
 """The inductive invariant of Raft: true initially, and preserved by every action.
 
-The formulas describe votes, logs, acknowledgements and configurations. Their patterns help the solver and do not change
-their meaning.
+The formulas describe votes, logs, acknowledgements, configurations and reads. Their patterns help the solver and do not
+change their meaning.
 """
 
 from raftspec import properties
@@ -572,5 +572,81 @@ CONFIGURATIONS = (
     ),
 )
 
-INVARIANTS = NUMBERS + VOTES + LOGS + COMMITMENT + CONFIGURATIONS
+READS = (
+    proposition(
+        "Elected Then",
+        "If a leader was elected before a read started, so were the leaders that its last and its applied entries "
+        "come from.",
+        [x, u],
+        implies(
+            elected_then[x, u],
+            all_of(
+                elected[u],
+                implies(election_last[u] >= 1, elected_then[x, term_of[leader_log[u, election_last[u]]]]),
+                implies(all_of(~when_appended[()], election_counted[u] >= 1), elected_then[x, election_commit_term[u]]),
+            ),
+        ),
+        [elected_then[x, u]],
+    ),
+    proposition(
+        "Committed Then",
+        "An entry that was committed before a read started is committed, by a leader that was elected by then.",
+        [x, t, i],
+        implies(committed_then[x, t, i], all_of(committed[t, i], elected_then[x, t])),
+        [committed_then[x, t, i]],
+    ),
+    proposition(
+        "Indexed Reads Have Started",
+        "Only a read that has started has a read index.",
+        [x, t, i],
+        implies(read_index[x, t, i], requested[x]),
+        [read_index[x, t, i]],
+    ),
+    proposition(
+        "Confirmed Reads Have Started",
+        "Only a read that has started is confirmed or answered.",
+        [x, i],
+        implies(any_of(confirmed[x, i], answered[x, i]), requested[x]),
+        [confirmed[x, i]],
+        [answered[x, i]],
+    ),
+    proposition(
+        "Acknowledged Reads Have Started",
+        "A heartbeat counts only for reads that have started.",
+        [v, t, x],
+        implies(read_ack[v, t, x], requested[x]),
+        [read_ack[v, t, x]],
+    ),
+    proposition(
+        "Voters Report Their Term",
+        "A server that has elected a leader before a read started answers for that read in no earlier term.",
+        [x, u, v, t],
+        implies(all_of(elected_then[x, u], member[v, voters[u]], read_ack[v, t, x]), u <= t),
+        [elected_then[x, u], member[v, voters[u]], read_ack[v, t, x]],
+    ),
+    proposition(
+        "Leaders Know Their Commits",
+        "A leader's commit index is at least every index that it has committed in its term.",
+        [n, t, i],
+        implies(all_of(leader[n], committed[t, i], t == current_term[n]), i <= commit_index[n]),
+        [leader[n], committed[t, i]],
+    ),
+    proposition(
+        "Read Index Covers Earlier Terms",
+        "A read index is at least every index that was committed before the read, up to the term of its leader.",
+        [x, u, j, t, i],
+        implies(all_of(read_index[x, u, j], committed_then[x, t, i], t <= u), i <= j),
+        [read_index[x, u, j], committed_then[x, t, i]],
+    ),
+    proposition(
+        "Confirmed Index Covers All Terms",
+        "A confirmed index, and the index of an answer, is at least every index that was committed before the read.",
+        [x, j, t, i],
+        implies(all_of(any_of(confirmed[x, j], answered[x, j]), committed_then[x, t, i]), i <= j),
+        [confirmed[x, j], committed_then[x, t, i]],
+        [answered[x, j], committed_then[x, t, i]],
+    ),
+)
+
+INVARIANTS = NUMBERS + VOTES + LOGS + COMMITMENT + CONFIGURATIONS + READS
 """The inductive invariant. The patterns of its formulas help the solver and do not change their meaning."""

@@ -11,6 +11,10 @@ and the quorum that elected the leader share a server, so the leader has it, too
 The two quorums share a server if their configurations are the same or one change apart. This follows from the same
 induction. A leader appends a change only when the one before is committed, so both leaders have all changes up to that
 one, and at most one of them knows another.
+
+Reads follow by the same argument. If a later leader had been elected before a read started, the first such leader would
+have a configuration at most one change from that of the leader that confirms the read. So one of its voters would have
+answered the heartbeat in an earlier term, after it had voted.
 """
 
 from collections.abc import Callable, Iterable
@@ -304,6 +308,62 @@ NEW_LEADER: tuple[Lemma, ...] = (
     Proposition("fresh term", ~elected[now], "No other server has won the term."),
 )
 
+# A leader that confirms a read was the latest one when the read started
+
+
+def steps_to_a_common_server(later: LogEnd) -> tuple[Proposition, ...]:
+    """Return steps to: the quorum q of leader n shares a server with the voters of the first later leader."""
+    at = change_before(now, last_index[n])
+    is_own = all_of(at >= 1, term_of[leader_log[now, at]] == now)
+    known = change_settled[now, at]
+    ours = configuration_after(now, counted(n))
+    are_close = one_step_apart(ours, later.configuration)
+    appended = (
+        step("the leader's own change", is_own, then=all_of(committed[now, known], later.has(now, known))),
+        step("the later log ends in its term", is_own, then=all_of(later.last >= known, later.last_term == now)),
+        step("close to the leader's own change", is_own, then=are_close),
+        step("no own change", ~is_own, then=all_of(at == LEADER.change, ours == LEADER.configuration)),
+        step("the same log", ~is_own, later.last >= 1, later.last_term == now, then=are_close),
+        *steps_between(LEADER, later, any_of(later.last == 0, later.last_term < now)),
+    )
+    one = counted(n)
+    other = later.counted
+    applied_ = (
+        step(
+            "the later leader has what the leader has applied",
+            one >= 1,
+            then=all_of(one <= later.last, later.entry(one) == leader_log[now, one]),
+        ),
+        step(
+            "the leader has what the later leader had applied",
+            other >= 1,
+            then=all_of(other <= last_index[n], later.entry(other) == leader_log[now, other]),
+        ),
+        *steps_ahead("the leader is behind", LEADER, one, other, FALSE, are_close),
+        *steps_ahead("the leader is ahead", later, other, one, FALSE, are_close),
+    )
+    return (
+        step("the leader's configuration", then=ours == configuration(n)),
+        step("no later entry", later.last >= 1, then=later.last_term <= now),
+        *steps_if(when_appended[()], appended),
+        *steps_if(~when_appended[()], applied_),
+        step("close configurations", then=are_close),
+        step("a common server", then=share_a_server(q, later.quorum)),
+    )
+
+
+NO_LATER_LEADER = Derivation(
+    proposition(
+        "no later leader",
+        "No leader of a later term was elected before the read started.",
+        [u],
+        implies(elected_then[x, u], u <= now),
+        [elected_then[x, u]],
+    ),
+    measure=(u,),
+    steps=steps_if(now < u, steps_to_a_common_server(end_of_leader(u, "the later leader"))),
+)
+
 # Lemmas that the solver needs as intermediate steps
 
 
@@ -314,6 +374,7 @@ def up_to(index: Expression, body: Expression, *patterns: Iterable[Expression]) 
 
 LEMMAS: dict[str, tuple[Lemma, ...]] = {
     "BecomeLeader": NEW_LEADER,
+    "ConfirmRead": (NO_LATER_LEADER,),
     "HandleAppendEntries": (
         step(
             "message's commit point",

@@ -1,12 +1,12 @@
 """Abstract Raft: the possible steps of a cluster of any size (Raft paper, section 5 and Figure 2; thesis, chapter 4).
 
-The actions are elections, replication with truncation, commits, membership changes, crashes and restarts, for any
-number of servers, terms and entries. The network may lose, duplicate and reorder messages. Index 0 means "before the
-first entry", term 0 "before any election".
+The actions are elections, replication with truncation, commits, reads, membership changes, crashes and restarts, for
+any number of servers, terms and entries. The network may lose, duplicate and reorder messages. Index 0 means "before
+the first entry", term 0 "before any election".
 
 Choices that affect speed but not safety are left open: when a server times out, which entries a leader sends and when,
 and how it finds the index where a follower's log diverges. So there is no nextIndex. A server may reject any request
-for a vote, so that is no action. Reads are not modelled.
+for a vote, so that is no action.
 
 Snapshots (section 7) need no state of their own. Logs are never compacted here, so compacted entries are still in the
 log. InstallSnapshot is an AppendEntries with all entries up to a committed index. A server that restarts from a
@@ -31,11 +31,13 @@ MESSAGE = Sort("Message")
 TERM = Sort("Term", is_number=True)
 INDEX = Sort("Index", is_number=True)
 CONFIGURATION = Sort("Configuration")
+READ = Sort("Read")
 
 n, p, c, d, v = (Variable(name, SERVER) for name in "npcdv")
 q, r = (Variable(name, QUORUM) for name in "qr")
 e = Variable("e", ENTRY)
 m = Variable("m", MESSAGE)
+x = Variable("x", READ)
 t, u, w = (Variable(name, TERM) for name in "tuw")
 i, j, k = (Variable(name, INDEX) for name in "ijk")
 g, h = (Variable(name, CONFIGURATION) for name in "gh")
@@ -149,6 +151,13 @@ told = message(
     BOOLEAN,
     "A server in term t has told that the entry of term u at index i is committed.",
 )
+requested = message("requested", (READ,), BOOLEAN, "A client has started read x.")
+read_index = message(
+    "read_index", (READ, TERM, INDEX), BOOLEAN, "For read x, the leader of term t has chosen index i, or a lower one."
+)
+read_ack = message("read_ack", (SERVER, TERM, READ), BOOLEAN, "Server p was in term t after read x had started.")
+confirmed = message("confirmed", (READ, INDEX), BOOLEAN, "Read x may be answered by a server that has applied index i.")
+answered = message("answered", (READ, INDEX), BOOLEAN, "Read x was answered from the state after the entry at index i.")
 
 # History variables: only the proof reads them
 
@@ -174,6 +183,10 @@ append_commit_term = ghost("append_commit_term", (MESSAGE,), TERM, "commit_term 
 append_commit_point = ghost("append_commit_point", (MESSAGE,), INDEX, "commit_point of the sender of m.")
 told_commit_term = ghost("told_commit_term", (INDEX, TERM, TERM), TERM, "commit_term of the server that told so.")
 told_commit_point = ghost("told_commit_point", (INDEX, TERM, TERM), INDEX, "commit_point of the server that told so.")
+elected_then = ghost("elected_then", (READ, TERM), BOOLEAN, "When read x started, the election of term t was won.")
+committed_then = ghost(
+    "committed_then", (READ, TERM, INDEX), BOOLEAN, "When read x started, the leader of term t had committed index i."
+)
 
 # What the configuration was when a leader of term t was elected, committed index i, or appended a change at i
 
@@ -581,6 +594,66 @@ LEARN_COMMITTED = Action(
     ),
 )
 
+# Linearizable reads without log entries: ReadIndex (thesis, section 6.4)
+
+START_READ = Action(
+    "StartRead",
+    "A client of a server starts a read. The server must never use its request id again, not even after a restart.",
+    "thesis, section 6.4",
+    (n, x),
+    guard={"the read is a new one": ~requested[x]},
+    update=(
+        requested[x].becomes(TRUE),
+        elected_then[x, t].becomes(elected[t]),
+        committed_then[x, t, i].becomes(committed[t, i]),
+    ),
+)
+CHOOSE_READ_INDEX = Action(
+    "ChooseReadIndex",
+    "A leader chooses the index that must be applied before a read is answered. An entry of its own term comes after "
+    "all entries that earlier leaders have committed.",
+    "thesis, section 6.4, steps 1 and 2",
+    (n, x, i),
+    guard={
+        "it leads": leader[n],
+        "the read has started": requested[x],
+        "the index is at least its commit index": i >= commit_index[n],
+        "the entry there is of its term": all_of(i >= 1, i <= last_index[n], term_of[log[n, i]] == current_term[n]),
+    },
+    update=(read_index[x, current_term[n], j].becomes(TRUE, where=j >= i),),
+)
+ACKNOWLEDGE_READS = Action(
+    "AcknowledgeReads",
+    "A server answers a heartbeat. That shows its term to all reads that have started by now.",
+    "thesis, section 6.4, step 3",
+    (n,),
+    guard={},
+    update=(read_ack[n, current_term[n], x].becomes(TRUE, where=requested[x]),),
+)
+CONFIRM_READ = Action(
+    "ConfirmRead",
+    "A leader confirms a read index: a quorum was still in its term after the read had started.",
+    "thesis, section 6.4, step 3",
+    (n, x, k, q),
+    guard={
+        "it leads": leader[n],
+        "it has chosen this index": read_index[x, current_term[n], k],
+        "every server of a quorum has answered since the read started": for_all(
+            [p], implies(member[p, q], any_of(p == n, read_ack[p, current_term[n], x])), [member[p, q]]
+        ),
+        "a quorum of its configuration agrees": is_quorum[q, configuration(n)],
+    },
+    update=(confirmed[x, k].becomes(TRUE),),
+)
+ANSWER_READ = Action(
+    "AnswerRead",
+    "A server that has applied the entry at a confirmed read index answers the read from its state machine.",
+    "thesis, section 6.4, steps 4 and 5",
+    (n, x, k),
+    guard={"a leader has confirmed the index": confirmed[x, k], "the server has applied it": k <= applied[n]},
+    update=(answered[x, applied[n]].becomes(TRUE),),
+)
+
 # Failures
 
 RESTART = Action(
@@ -705,6 +778,11 @@ SAFETY = (
         properties.LEADERS_HEAR_NO_OTHER_LEADER,
         [n, m],
         implies(all_of(leader[n], append_sent[m], append_term[m] == current_term[n]), append_leader[m] == n),
+    ),
+    formalize(
+        properties.LINEARIZABLE_READS,
+        [x, j, t, i],
+        implies(all_of(answered[x, j], committed_then[x, t, i]), i <= j),
     ),
 )
 STEPS = (

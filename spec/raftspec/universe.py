@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from raftspec.logic.evaluator import Universe
 from raftspec.quorum import majority
-from raftspec.raft import CONFIGURATION, ENTRY, INDEX, MESSAGE, QUORUM, SERVER, TERM
+from raftspec.raft import CONFIGURATION, ENTRY, INDEX, MESSAGE, QUORUM, READ, SERVER, TERM
 
 
 class VoterSets(NamedTuple):
@@ -61,12 +61,13 @@ def cluster(
     values: int = 1,
     configurations: Sequence[VoterSets] = (),
     when_appended: bool = False,
+    reads: int = 0,
 ) -> Universe:
     """Return the universe of a small cluster.
 
-    Terms are 0 to `terms`, indexes 0 to `indexes`, and there are `messages` AppendEntries messages. If there are
-    `configurations`, the cluster begins with the first, and entries may change to the others; else the voters
-    never change.
+    Terms are 0 to `terms`, indexes 0 to `indexes`, and there are `messages` AppendEntries messages and `reads` reads.
+    If there are `configurations`, the cluster begins with the first, and entries may change to the others; else the
+    voters never change.
     """
     first = configurations[0] if configurations else VoterSets(frozenset(range(servers)))
     members = configurations or (None,)
@@ -77,6 +78,7 @@ def cluster(
             QUORUM: smallest_quorums(servers, configurations or (first,)),
             ENTRY: tuple(starmap(Entry, product(range(terms + 1), range(values), members, changes))),
             MESSAGE: range(messages),
+            READ: range(reads),
             TERM: range(terms + 1),
             INDEX: range(indexes + 1),
             CONFIGURATION: tuple(configurations) or (first,),

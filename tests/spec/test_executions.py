@@ -129,6 +129,18 @@ COUNTEREXAMPLES = {
     "campaign-two-changes-behind": (23, ("Timeout", "of the changes in its log, at most one does not count yet")),
     "applied-goes-back": (23, ("Apply", "it has not applied them")),
     "lead-on-after-restart": (23, ("ClientRequest", "it leads")),
+    "reuse-a-request-id": (23, ("StartRead", "the read is a new one")),
+    "choose-as-follower": (22, ("ChooseReadIndex", "it leads")),
+    "choose-before-the-read": (22, ("ChooseReadIndex", "the read has started")),
+    "choose-below-the-commit-index": (22, ("ChooseReadIndex", "the index is at least its commit index")),
+    "choose-before-an-own-entry": (22, ("ChooseReadIndex", "the entry there is of its term")),
+    "acknowledge-future-reads": (28, ("ConfirmRead", "every server of a quorum has answered since the read started")),
+    "confirm-any-index": (15, ("ConfirmRead", "it has chosen this index")),
+    "confirm-without-answers": (27, ("ConfirmRead", "every server of a quorum has answered since the read started")),
+    "confirm-by-any-quorum": (27, ("ConfirmRead", "a quorum of its configuration agrees")),
+    "confirm-as-follower": (32, ("ConfirmRead", "it leads")),
+    "answer-unconfirmed": (13, ("AnswerRead", "a leader has confirmed the index")),
+    "answer-before-applying": (16, ("AnswerRead", "the server has applied it")),
 }
 """For each mutant the number of steps, and the action and guard that refuse them in the real specification.
 

@@ -40,6 +40,7 @@ from raftspec.raft import (
     m,
     n,
     p,
+    requested,
     t,
     vote,
     voted,
@@ -187,10 +188,10 @@ def signs(expression: Expression, is_positive: bool | None) -> Iterator[tuple[Fu
 
 
 def is_freshness(guard: Expression) -> bool:
-    """Tell whether a guard says that a message, any one, was not sent yet."""
+    """Tell whether a guard says that a message, any one, was not sent yet, or that a read has not started."""
     match guard:
         case Operator("not", (Apply(function=function),)):
-            return function == append_sent
+            return function in (append_sent, requested)
     return False
 
 

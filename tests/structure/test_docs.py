@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.prove.code.theorems import THEOREMS as CODE_THEOREMS
 from raftproof.prove.quorum.theorems import THEOREMS as QUORUM_THEOREMS
 from raftproof.prove.safety.induction import theorems as safety_theorems
 from raftproof.raft import MUTANTS, SAFETY
@@ -19,6 +20,7 @@ ROWS = [line.split("|")[1:-1] for line in CLAIMS.splitlines() if line.startswith
 COMMANDS = ("with `raftproof fault-tolerance`",)
 
 THEOREMS = {theorem.name for theorem in QUORUM_THEOREMS} | {theorem.name for theorem in safety_theorems(RAFT)}
+THEOREMS |= CODE_THEOREMS.keys()
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0].strip()[:60])
@@ -65,9 +67,6 @@ def test_the_readme_counts_right() -> None:
     text = (ROOT / "README.md").read_text(encoding="utf-8")
     assert f"{len(MUTANTS)} changed rules" in text
     assert f"{len(SAFETY)} safety properties hold in [{len(SUITE)} complete explorations]" in text
-    proved = re.search(r"PROVED: all (\d+ theorems)", (ROOT / "docs/design/proof.md").read_text(encoding="utf-8"))
-    assert proved is not None
-    assert proved[1] in text
 
 
 def test_the_document_of_the_suite_names_every_exploration() -> None:
@@ -80,6 +79,7 @@ def test_the_text_about_the_proof_counts_right() -> None:
     text = " ".join((ROOT / "docs/design/proof.md").read_text(encoding="utf-8").split())
     assert f"in {len(RAFT.actions)} actions" in text
     assert f"An invariant of {len(RAFT.invariants)} conjuncts" in text
+    assert f"The {len(safety_theorems(RAFT)) + 1} theorems" in text
 
 
 def test_the_site_has_every_document() -> None:

@@ -4,6 +4,7 @@ Everything that the protocol permits passes, however old or reordered it is.
 """
 
 from collections.abc import Callable, Collection, Iterator
+from itertools import pairwise
 
 from msgspec.structs import asdict
 
@@ -73,7 +74,7 @@ def message_faults(state: ServerState, input: Receive) -> Iterator[str]:  # noqa
         case AppendEntries():
             yield from entry_faults("prev log", message.prev_log_index, message.prev_log_term, message.term)
             terms = [max(message.prev_log_term, 1), *(entry.term for entry in message.entries), message.term]
-            if terms != sorted(terms):
+            if any(term > following for term, following in pairwise(terms)):
                 yield f"from the previous entry to the message, terms must be at least 1 and not decrease: {terms}"
             yield from configuration_faults([entry.configuration for entry in message.entries])
         case AppendEntriesResponse(success=False, index=index, conflict_index=conflict_index):
@@ -91,7 +92,7 @@ def number_faults(message: Message, max_number: int = MAX_INT64) -> Iterator[str
     """Yield the numbers of a message that are negative or too great. A `request_id` can be any number."""
     numbers = asdict(message)
     if isinstance(message, InstallSnapshot):
-        numbers["last_included_index"] = message.snapshot.last_included_index
+        numbers = numbers | {"last_included_index": message.snapshot.last_included_index}
     for name, number in numbers.items():
         if type(number) is int and not 0 <= number <= max_number and name != "request_id":
             yield f"{name} {number} is not from 0 to {max_number}"

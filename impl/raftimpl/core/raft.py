@@ -682,15 +682,14 @@ class Raft:
             return state, ()
         leader = replace(state, acked_round=with_item(state.acked_round, server, read_round))
         confirmed = [read for read in leader.pending_reads if self.is_read_confirmed(leader, read)]
-        leader = replace(leader, pending_reads=tuple(read for read in leader.pending_reads if read not in confirmed))
-        responses = []
-        for read in confirmed:
-            response = ReadIndexResponse(leader.current_term, read.request_id, read.read_index)
-            if read.origin == leader.id:
-                leader = self.handle_read_index_response(leader, response).state
-            else:
-                responses.append(Send(read.origin, response))
-        return leader, tuple(responses)
+        pending = tuple(read for read in leader.pending_reads if read not in confirmed)
+        own = tuple(ConfirmedRead(read.request_id, read.read_index) for read in confirmed if read.origin == leader.id)
+        responses = tuple(
+            Send(read.origin, ReadIndexResponse(leader.current_term, read.request_id, read.read_index))
+            for read in confirmed
+            if read.origin != leader.id
+        )
+        return replace(leader, pending_reads=pending, confirmed_reads=leader.confirmed_reads + own), responses
 
     def is_read_confirmed(self, state: ServerState, read: PendingRead) -> bool:
         """Whether a quorum has answered a heartbeat that was sent after the read arrived (thesis 6.4)."""
@@ -740,7 +739,8 @@ def limited_bytes(entries: Entries, max_bytes: int) -> Entries:
     if len(entries) < 2:
         return entries
     sizes = accumulate(len(entry.command or b"") for entry in entries)
-    return entries[: max(1, sum(size <= max_bytes for size in sizes))]
+    fitting = next((count for count, size in enumerate(sizes) if size > max_bytes), len(entries))
+    return entries[: max(1, fitting)]
 
 
 def persist_change(log: Log, after: ServerState) -> Persist:

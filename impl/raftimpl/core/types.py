@@ -398,7 +398,7 @@ class ClientRequest(Value, frozen=True, tag=True):
 class ReadRequest(Value, frozen=True, tag=True):
     """A client of this server requests a linearizable read.
 
-    `request_id` must be unique in the cluster, also across restarts. Otherwise an old response could confirm this read.
+    A server must never use a `request_id` twice, not even after a restart: an old response would confirm this read.
     """
 
     request_id: int

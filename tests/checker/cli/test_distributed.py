@@ -81,6 +81,7 @@ COMMANDS = {
     "lockstep": "judge lockstep --rules=raftimpl.core.raft:Raft --seed=1 --seeds=3 --steps=200",
     "mutants": "mutants half-rounded-down forget-log",
     "prove": "prove raft",
+    "prove code": "prove code --mutant=forget-snapshot",
 }
 
 

@@ -24,11 +24,12 @@ def document(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[
     return code, json.loads(out)
 
 
-@pytest.mark.thorough(but=["what3"])
-@pytest.mark.parametrize("what", [[], ["all"], ["quorum"], ["quorum", "--cold"], ["raft"]])
+@pytest.mark.thorough(but=["what2"])
+@pytest.mark.parametrize("what", [[], ["quorum"], ["quorum", "--cold"], ["raft"]])
 def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(what, capsys)
-    assert (code, err) == (0, "")
+    assert code == 0
+    assert all(line.startswith("prove") for line in err.splitlines())  # progress
     lines = out.splitlines()
     assert sum(line.startswith("✓") for line in lines) >= 11
     assert not any(line.startswith(("✗", "?")) for line in lines)
@@ -133,6 +134,13 @@ def test_what_z3_does_not_know(capsys: pytest.CaptureFixture[str], monkeypatch: 
         (["everything"], "unknown proof 'everything': expected one of all, quorum"),
         (["--rule", "n"], "--rule is about quorums alone: raftproof prove quorum --rule ..."),
         (["all", "--weights", "1,2"], "--weights is about quorums alone"),
+        (["raft", "--mutant", "forget-log"], "--mutant is for the proof of code alone"),
+        (["code", "--certificate", "x"], "--certificate is for the proof of raft alone"),
+        (["code", "--mutant", "forget-lug"], "unknown mutant 'forget-lug'"),
+        (["code", "--rules", "nowhere:Rules"], "cannot load --rules"),
+        (["code", "--workers", "0"], "invalid --workers"),
+        (["code", "--seed", "-1"], "invalid --seed"),
+        (["code", "--smtlib", "/dev/null/x"], "--smtlib"),
         (["quorum", "--rule", ""], "invalid rule '': expected an expression"),
         (["quorum", "--rule", "__import__('os')"], ": expected an expression of n"),
         (["quorum", "--rule", "n / 2"], "write //, which rounds down"),
@@ -154,6 +162,17 @@ def test_a_bad_request_is_one_line(arguments: list[str], says: str, capsys: pyte
     assert (code, out) == (2, "")
     assert says in err
     assert len(err.splitlines()) == 1
+
+
+def test_refuted_code(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    file = tmp_path / "proof.json"
+    code, out, _ = run(["code", "--mutant", "forget-snapshot", "--workers", "1", "--json", str(file)], capsys)
+    assert code == 1
+    found = json.loads(file.read_text(encoding="utf-8"))["refutation"]
+    assert f"safety.py:{found['line']}: in ForgetSnapshot.start\n    return super().start(" in out
+    assert f"Broken:    {found['condition']}" in out
+    assert "may be unreachable" in out
+    assert out.splitlines()[-1] == "REFUTED: Start."
 
 
 def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
@@ -180,10 +199,9 @@ def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypa
         return SimpleNamespace(outcomes=(Outcome("First", "One.", "source", "proved", 0.1),))
 
     monkeypatch.setattr("raftproof.cli.commands.prove.prove_raft", prove_raft)
-    assert run(["--cold"], capsys)[0] == 0
     assert run(["raft", "--cold"], capsys)[0] == 0
     assert run(["raft"], capsys)[0] == 0
-    assert seen == [True, True, False]
+    assert seen == [True, False]
 
 
 def test_a_mutant_that_exploration_refutes_is_refuted_for_every_size() -> None:

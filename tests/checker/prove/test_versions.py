@@ -29,7 +29,7 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("options", [[], ["--cold"]], ids=["stored", "cold"])
+@pytest.mark.parametrize("options", [[], ["raft", "--cold"]], ids=["stored", "cold"])
 def test_the_oldest_version_proves_everything(folder: Path, options: list[str]) -> None:
     assert OLDEST is not None
     done = subprocess.run(

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from typing import Any
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import assume, example, given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
@@ -21,6 +21,8 @@ from raftimpl.core.types import (
     Entry,
     InstallSnapshot,
     Log,
+    ReadIndexRequest,
+    ReadRequest,
     Receive,
     RequestVote,
     RequestVoteResponse,
@@ -32,7 +34,7 @@ from raftproof.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
 from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
-from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess
+from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, refused_at
 from raftproof.raft.system import Observer, permute_raft
 from raftproof.refinement.actions import ACTIONS, WITHOUT_GHOSTS
@@ -391,9 +393,12 @@ JUDGE = Refinement(s.SERVERS)
 
 @settings(max_examples=cases(500))
 @given(s.servers_and_inputs())
+@example((ServerState(0, 1, log=Log((Entry(1),)), commit_index=1), Compact(1, b"")))
 def test_every_step_of_any_server_is_the_specifications(server_and_input: tuple[ServerState, Any]) -> None:
     server, given_ = server_and_input
-    before = node(server)
+    is_read = isinstance(getattr(given_, "message", given_), ReadRequest | ReadIndexRequest)
+    assume(not is_read or server.log.last_term == server.current_term)  # a real leader has appended its no-op
+    before = replace(node(server), applied=whole(server.log)[: server.commit_index])  # a snapshot is made of these
     step = PROCESS.step(before, model_input(given_))
     assert step is not None
     assert JUDGE.explanation(before, model_input(given_), step) is None

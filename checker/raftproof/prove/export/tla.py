@@ -58,7 +58,7 @@ class TlcModel:
     """The size of the model that TLC explores, with one message and one value.
 
     Configurations have all servers as voters, or one less if `with_changes`. `when_appended` is the constant of
-    `raftspec.raft`.
+    `raftspec.raft`. Each of the `reads` multiplies the number of states.
     """
 
     servers: int = 2
@@ -66,6 +66,7 @@ class TlcModel:
     indexes: int = 2
     with_changes: bool = True
     when_appended: bool = False
+    reads: int = 0
 
     @property
     def voters(self) -> list[frozenset[int]]:
@@ -81,7 +82,7 @@ class TlcModel:
         if sort in ("Quorum", "Voters"):
             sets = self.voters if sort == "Voters" else smallest_quorums(self.servers, self.configurations)
             return braces(braces(f"s{server + 1}" for server in sorted(servers)) for servers in sets)
-        size = self.servers if sort == "Server" else 1
+        size = {"Server": self.servers, "Read": self.reads}.get(sort, 1)
         return braces(f"{sort[0].lower()}{number}" for number in range(1, size + 1))
 
     def bound(self, sort: str) -> int:

@@ -85,10 +85,10 @@ class TlaNotation(Notation):
     # Assignments
 
     def assignment(self, action: Action, assignment: Assignment) -> list[str]:
-        """Return an assignment in lines: f' = [f EXCEPT ![n] = ...], or a set with one more member."""
+        """Return an assignment in lines: f' = [f EXCEPT ![n] = ...], or a set with more members."""
         name = assignment.function.name
         if is_set(assignment.function):
-            return [f"{name}' = {name} \\cup {{{self.tuple_of(assignment.arguments)}}}"]
+            return [f"{name}' = {name} \\cup {{{self._new_members(action, assignment)}}}"]
         free = [action.is_everywhere(argument) for argument in assignment.arguments]
         fixed = free.index(True) if True in free else len(free)
         if fixed == 0 or not all(free[fixed:]):
@@ -103,6 +103,17 @@ class TlaNotation(Notation):
         if assignment.where is not TRUE:
             value = if_else(assignment.where, value, Apply(assignment.function, assignment.arguments))
         return self._enclosed(f"{name}' = {opening}", value, close)
+
+    def _new_members(self, action: Action, assignment: Assignment) -> str:
+        member = self.tuple_of(assignment.arguments)
+        match [argument for argument in assignment.arguments if action.is_everywhere(argument)]:
+            case [] if assignment.where is TRUE:
+                return member
+            case [variable]:
+                chosen = f"{{{self.bound([variable])} : {self.one_line(assignment.where)}}}"
+                return f"{member} : {variable.name} \\in {chosen}"
+        name = assignment.function.name
+        raise NotImplementedError(f"{action.name} assigns {name} in a form that has no translation to TLA+")
 
     def _enclosed(self, opening: str, value: Expression, close: str) -> list[str]:
         """Return a value in brackets, wrapped if it is long."""

@@ -100,6 +100,12 @@ USUAL_OPERATION = (
     ActionStep("TellCommitted", {"n": 0, "i": 1}),
     ActionStep("LearnCommitted", {"n": 2, "i": 1, "u": 2, "t": 2}),
     ActionStep("AcknowledgeCommitted", {"n": 2, "m": 1, "i": 1}),
+    # Server 0 answers a read.
+    ActionStep("StartRead", {"n": 0, "x": 0}),
+    ActionStep("ChooseReadIndex", {"n": 0, "x": 0, "i": 2}),
+    ActionStep("AcknowledgeReads", {"n": 2}),
+    ActionStep("ConfirmRead", {"n": 0, "x": 0, "k": 2, "q": frozenset({0, 2})}),
+    ActionStep("AnswerRead", {"n": 0, "x": 0, "k": 2}),
     # Server 2 is removed.
     ActionStep("ChangeConfiguration", {"n": 0, "e": Entry(2, 0, FEWER, 3)}),
     ActionStep("AppendEntries", {"n": 0, "m": 2, "prev": 0, "last": 3, "commit": 1}),
@@ -117,7 +123,9 @@ def usual_operation(specification: Specification, when_appended: bool = False) -
 
     Raises GuardError if the specification disables a step.
     """
-    universe = cluster(3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended)
+    universe = cluster(
+        3, terms=2, indexes=3, messages=3, configurations=(ALL, FEWER), when_appended=when_appended, reads=1
+    )
     evaluator = Evaluator(specification, universe)
     run = SpecExecution(evaluator, evaluator.initial())
     for step in USUAL_OPERATION:

@@ -60,7 +60,7 @@ class UniverseSize:
         numbers = self.numbers + 2
         fewer = tuple(VoterSets(frozenset(range(voters))) for voters in range(self.servers, 0, -1))
         configurations = self.configurations or fewer
-        plain = cluster(self.servers, numbers, numbers, self.messages, 1, configurations, when_appended)
+        plain = cluster(self.servers, numbers, numbers, self.messages, 1, configurations, when_appended, reads=1)
         return Universe({**plain.domains, raft.ENTRY: tuple(entries)} if entries else plain.domains, plain.constants)
 
 
@@ -123,6 +123,7 @@ class Finite(Symbolic):
             raft.SERVER: size.servers,
             raft.QUORUM: len(self.quorums),
             raft.MESSAGE: size.messages,
+            raft.READ: 1,
             raft.ENTRY: size.entries,
             raft.CONFIGURATION: len(self.universe.domains[raft.CONFIGURATION]),
         }

@@ -7,7 +7,7 @@ from raftproof.prove.results import in_words
 from raftproof.prove.safety.finite import InductionCounterexample
 from raftspec.logic import BOOLEAN, Function, Sort
 from raftspec.logic.evaluator import State, Value, Values
-from raftspec.raft import CONFIGURATION, ENTRY, MESSAGE, QUORUM, SERVER, when_appended
+from raftspec.raft import CONFIGURATION, ENTRY, MESSAGE, QUORUM, READ, SERVER, when_appended
 from raftspec.universe import Entry
 
 FORMATS: Mapping[Sort, Callable[[Any], str]] = {
@@ -16,6 +16,7 @@ FORMATS: Mapping[Sort, Callable[[Any], str]] = {
     ENTRY: lambda entry: entry_text(entry),
     CONFIGURATION: lambda members: " and ".join(in_words(sorted(part)) for part in members if part),
     MESSAGE: lambda message: f"m{message}",
+    READ: lambda read: f"r{read}",
     BOOLEAN: lambda truth: str(truth).lower(),
 }
 """Formats of values; numbers are unchanged."""

@@ -41,7 +41,6 @@ class Mutant:
 
 
 # The reasons for `invisible`
-READS = "reads are not in the specification"
 NEXT_INDEX = "next_index is not in the specification: safety does not depend on it"
 OUTPUTS = "timers, limits and the state machine are not in the specification"
 ONLY_PROGRESS = "the specification is about safety, not about progress"

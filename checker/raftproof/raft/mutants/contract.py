@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import OUTPUTS, READS, mutant
+from raftproof.raft.mutants.catalogue import OUTPUTS, mutant
 from raftspec import properties
 
 
@@ -86,7 +86,7 @@ class IsolatedLeaderStays(Raft):
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
     Bounds(servers=2, terms=2, entries=0, reads=2, quorum_timeouts=1),
     "thesis 6.4",
-    invisible=READS,
+    "AcknowledgeReads",
 )
 class OldTermConfirmsRead(Raft):
     """A leader that is elected again counts the answers of its earlier term for a read."""

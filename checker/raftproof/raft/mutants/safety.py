@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persist_change
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.mutants.catalogue import NEXT_INDEX, READS, mutant
+from raftproof.raft.mutants.catalogue import NEXT_INDEX, mutant
 from raftproof.raft.process import saved, whole
 from raftspec import properties
 from raftspec.quorum import greatest_index_held_by
@@ -479,7 +479,10 @@ class StepAsideClearsVote(Raft):
 
 
 @mutant(
-    properties.LINEARIZABLE_READS, Bounds(terms=2, entries=0, reads=1), "etcd #7331, redisraft PR #22", invisible=READS
+    properties.LINEARIZABLE_READS,
+    Bounds(terms=2, entries=0, reads=1),
+    "etcd #7331, redisraft PR #22",
+    "ChooseReadIndex",
 )
 class ReadBeforeOwnCommit(Raft):
     """A new leader answers reads at its commit index before it has committed an entry of its own term."""
@@ -492,7 +495,7 @@ class ReadBeforeOwnCommit(Raft):
     properties.LINEARIZABLE_READS,
     Bounds(terms=2, entries=0, reads=2, candidates={1: 0, 2: 1}),
     "etcd #20418 (raft PR #397)",
-    invisible=READS,
+    "ConfirmRead",
 )
 class LateHeartbeatConfirms(Raft):
     """A response to an earlier heartbeat confirms a later read."""
@@ -501,7 +504,7 @@ class LateHeartbeatConfirms(Raft):
         return self.is_quorum(state, {state.id, *(server for server, acked in enumerate(state.acked_round) if acked)})
 
 
-@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, entries=0, reads=1), "thesis 6.4", invisible=READS)
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=2, entries=0, reads=1), "thesis 6.4", "ConfirmRead")
 class ReadWithoutConfirming(Raft):
     """A leader answers reads without checking that it is still the leader."""
 
@@ -522,7 +525,7 @@ class ReadWithoutConfirming(Raft):
         cut=((0, 2), (1, 3), (2, 3)),
     ),
     "hashicorp/raft #308, moved from the lease to ReadIndex",
-    invisible=READS,
+    "ConfirmRead",
 )
 class LearnerConfirmsLeader(Raft):
     """The answer of a learner confirms the leader."""
@@ -533,7 +536,7 @@ class LearnerConfirmsLeader(Raft):
         return len(answered & members.members) >= self.quorum(len(members.voters))
 
 
-@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, entries=0, reads=1), "thesis 6.4", invisible=READS)
+@mutant(properties.LINEARIZABLE_READS, Bounds(terms=1, entries=0, reads=1), "thesis 6.4", "AnswerRead")
 class ReadLocallyWithoutLeader(Raft):
     """A server that knows no leader answers linearizable reads from its own state."""
 

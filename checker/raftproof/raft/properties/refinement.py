@@ -1,7 +1,7 @@
 """Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
 
 A step is recorded as in a trace (`raftimpl.trace`), and explained like a step of any other implementation
-(`raftproof.refinement`).
+(`raftproof.refinement`). Traces have no reads: `raftproof.raft.properties.reads` judges these.
 
 Each step is judged alone, for one server. That is enough: the guard and the effect of an action of server n depend only
 on the state of server n and on sent messages, never on the absence of a message (except that a new message has a new
@@ -23,6 +23,7 @@ from raftproof.engine import Counterexample
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Property, Step, always_step
 from raftproof.raft.process import Announcement, Crash, Lost, ModelInput, Node, entries_in, whole
+from raftproof.raft.properties.reads import ReadJudge, involves_reads
 from raftproof.raft.symmetry import permute_message, permute_server
 from raftproof.refinement.actions import Actions, Refused
 from raftproof.refinement.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
@@ -112,6 +113,8 @@ class Refinement:
         Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
         1. Many steps then look the same, and are judged only once.
         """
+        if self._refusal_of_reads(before, input, step):
+            return False
         stays = step.state.server is before.server  # type: ignore[attr-defined]
         if stays and all(is_refusal(sent.message, before.server) for sent in step.sends):
             return True
@@ -126,7 +129,21 @@ class Refinement:
 
     def refusal(self, before: Node, input: ModelInput | Deliver, step: Step) -> Refused | None:
         """Return why the specification refuses a step; None if it allows it."""
-        return self._judge(self._visible(observed(before, input, step)))
+        refusal = self._judge(self._visible(observed(before, input, step)))
+        return refusal or self._refusal_of_reads(before, input, step)
+
+    def _refusal_of_reads(self, before: Node, input: Any, step: Any) -> Refused | None:
+        """A crash is left out: it forgets all reads, and the step that it interrupts is also judged as a whole."""
+        if before.crash_after is not None or isinstance(input, Crash):
+            return None
+        of_core = core.Step(step.state.server, step.outputs)
+        if involves_reads(before.server, of_core):
+            given = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else input  # type: ignore[arg-type]
+            try:
+                ReadJudge(core.Configuration(self._voters), before.server, given, of_core).judge()
+            except Refused as refused:
+                return refused
+        return None
 
     def actions(self, before: Node, input: ModelInput | Deliver, step: Step) -> list[str]:
         """Return the names of the actions that a step consists of, each once; none if it is refused."""

@@ -13,15 +13,19 @@ from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
 from raftproof.raft import MUTANTS
 from raftproof.raft.mutants import ONLY_PROGRESS
+from raftproof.raft.properties.reads import READ_ACTIONS
 from tests.checker.conformance.lockstep.adapters import lying
 from tests.checker.conformance.lockstep.mutants import FOUND, Found
 from tests.conftest import ROOT
 
 HARMLESS = [name for name, mutant in MUTANTS.items() if mutant.violates is None]
+OF_READS = [name for name, mutant in MUTANTS.items() if mutant.refused in READ_ACTIONS]
 NOT_EXERCISED = [
     name
     for name, mutant in MUTANTS.items()
-    if mutant.refused and (mutant.bounds.compactions or mutant.bounds.quorum_timeouts or mutant.bounds.pre_vote)
+    if mutant.refused
+    and name not in OF_READS
+    and (mutant.bounds.compactions or mutant.bounds.quorum_timeouts or mutant.bounds.pre_vote)
 ]
 """Nothing in the protocol asks a server to compact its log or to step aside, or says that it hears a leader."""
 
@@ -30,7 +34,7 @@ UNSEEN = ["count-learners"]
 
 INVISIBLE = [
     name for name, mutant in MUTANTS.items() if mutant.invisible not in ("", ONLY_PROGRESS) and name not in FOUND
-]
+] + OF_READS
 STUCK = [name for name, mutant in MUTANTS.items() if mutant.invisible == ONLY_PROGRESS]
 """They break no safety property."""
 
@@ -108,6 +112,6 @@ def test_the_document_has_the_table() -> None:
         assert int(row[1]) <= found.max_requests, name
         assert int(row[2]) <= found.max_shortest, name
     for name in INVISIBLE:
-        assert f"| `{name}` | not seen: {MUTANTS[name].invisible} |" in text, name
+        assert f"| `{name}` | not seen: {MUTANTS[name].invisible or 'the protocol has no reads'} |" in text, name
     for name in NOT_EXERCISED:
         assert f"| `{name}` | not exercised | | | | |" in text, name

@@ -158,6 +158,11 @@ ASSIGNMENTS = [
         "grid' = [grid EXCEPT ![n][2] = IF n \\in mark THEN 1 ELSE grid[n][2]]",
     ),
     (mark[n].becomes(True), "mark[n] := true", "mark' = mark \\cup {n}"),
+    (
+        mark[p].becomes(True, where=p == n),
+        "mark[p] := true, for all p with p = n",
+        "mark' = mark \\cup {p : p \\in {p \\in Server : p = n}}",
+    ),
     (grid[p, i].becomes(1), "grid[p, i] := 1, for all p, i", None),
     (grid[p, 2].becomes(1, where=p == n), "grid[p, 2] := 1, for all p with p = n", None),
 ]

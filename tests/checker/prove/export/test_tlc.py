@@ -17,6 +17,7 @@ import pytest
 
 from raftproof.prove.export import TlcModel, tla_config, tla_module
 from raftproof.prove.export.tla import HINTS
+from raftproof.raft.properties.reads import READ_ACTIONS
 from raftspec.logic import Specification
 from raftspec.logic.evaluator import Evaluator, State
 from raftspec.proof import RAFT
@@ -38,7 +39,7 @@ class Search:
         # As in the module, numbers go one further than the bounds: every function is defined there.
         universe = cluster(
             model.servers, model.terms + 1, model.indexes + 1,
-            configurations=model.configurations, when_appended=model.when_appended,
+            configurations=model.configurations, when_appended=model.when_appended, reads=model.reads,
         )  # fmt: skip
         self.evaluator = Evaluator(RAFT, universe)
         self.bounds = {
@@ -90,7 +91,7 @@ def test_the_specification_has_the_states_that_tlc_finds(model: TlcModel, states
     assert (len(search.visited), search.depth) == (states, depth)
     if model == TlcModel():  # StepDown needs a third server, the others need messages that the model leaves out
         missing = {action.name for action in RAFT.actions} - search.happened
-        assert missing == {"StepDown", "HandleRequestPreVote", "LearnCommitted"}
+        assert missing == {"StepDown", "HandleRequestPreVote", "LearnCommitted", *READ_ACTIONS} - {"AcknowledgeReads"}
 
 
 needs_tlc = pytest.mark.skipif("TLA2TOOLS" not in os.environ, reason="TLA2TOOLS, the class path of TLC, is not set")
@@ -120,3 +121,13 @@ def test_tlc_finds_out_what_is_wrong_without_guards(name: str, tmp_path: Path) -
     careless = replace(action, guard={})
     output = tlc(RAFT.with_action(careless), TlcModel(), tmp_path)
     assert re.search(r"(Invariant|Action property) \w+.* is violated", output), output
+
+
+@needs_tlc
+@pytest.mark.parametrize(
+    ("name", "broken"), [("ChooseReadIndex", "IndexedReadsHaveStarted"), ("AnswerRead", "ConfirmedReadsHaveStarted")]
+)
+def test_tlc_checks_reads(name: str, broken: str, tmp_path: Path) -> None:
+    careless = replace(RAFT.action(name), guard={})
+    output = tlc(RAFT.with_action(careless), TlcModel(servers=1, indexes=1, with_changes=False, reads=1), tmp_path)
+    assert f"Invariant {broken} is violated" in output, output

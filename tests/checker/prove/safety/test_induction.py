@@ -221,7 +221,7 @@ def test_a_wrong_guard_written_into_the_specification(
     assert text.count(old) == 1
     file.write_text(text.replace(old, new), encoding="utf-8")
     done = subprocess.run(
-        [sys.executable, "-m", "raftproof", "prove", "--json", str(tmp_path / "proof.json")],
+        [sys.executable, "-m", "raftproof", "prove", "raft", "--json", str(tmp_path / "proof.json")],
         env={**os.environ, "PYTHONPATH": os.pathsep.join([str(copy), *sys.path])},
         capture_output=True,
         text=True,

@@ -24,7 +24,7 @@ SERVERS = 3
 NUMBERS = 4
 MESSAGES = 2
 CONFIGURATIONS = ALL, FEWER
-EVALUATOR = Evaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS))
+EVALUATOR = Evaluator(RAFT, cluster(SERVERS, NUMBERS, NUMBERS, MESSAGES, configurations=CONFIGURATIONS, reads=1))
 ELEMENTS: Mapping[Sort, list[Value]] = {
     sort: list(EVALUATOR.universe.domain(sort)) for sort in (QUORUM, ENTRY, CONFIGURATION)
 }

@@ -6,6 +6,8 @@ from unittest.mock import Mock
 
 import pytest
 
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
 from raftimpl.server.config.limits import Limits
 from raftimpl.server.errors import DiskError
@@ -202,6 +204,27 @@ async def test_a_restarted_server_starts_from_its_snapshot() -> None:
         assert again.machine.applied_index > 20
         await again.confirm_read()
         assert again.machine.store.revision == 101
+
+
+@in_virtual_time
+async def test_a_server_never_uses_the_id_of_a_read_again() -> None:
+    """The proof of linearizable reads assumes this."""
+    ids = []
+
+    class Recording(Raft):
+        def handle(self, state: core.ServerState, input: core.Input) -> core.Step:
+            if isinstance(input, core.ReadRequest):
+                ids.append(input.request_id)
+            return super().handle(state, input)
+
+    async with nodes() as world:
+        world.cluster = Recording(3)
+        for _ in range(4):
+            await world.crash(0)
+            again = world.start(0)
+            for _ in range(3):
+                await again.confirm_read()
+    assert len(set(ids)) == len(ids) >= 12
 
 
 @in_virtual_time

@@ -4,13 +4,13 @@
 Abstract Raft: the possible steps of a cluster of any size (Raft paper, section 5 and Figure 2; thesis,
 chapter 4).
 
-The actions are elections, replication with truncation, commits, membership changes, crashes and restarts,
-for any number of servers, terms and entries. The network may lose, duplicate and reorder messages. Index 0
-means "before the first entry", term 0 "before any election".
+The actions are elections, replication with truncation, commits, reads, membership changes, crashes and
+restarts, for any number of servers, terms and entries. The network may lose, duplicate and reorder
+messages. Index 0 means "before the first entry", term 0 "before any election".
 
 Choices that affect speed but not safety are left open: when a server times out, which entries a leader
 sends and when, and how it finds the index where a follower's log diverges. So there is no nextIndex. A
-server may reject any request for a vote, so that is no action. Reads are not modelled.
+server may reject any request for a vote, so that is no action.
 
 Snapshots (section 7) need no state of their own. Logs are never compacted here, so compacted entries are
 still in the log. InstallSnapshot is an AppendEntries with all entries up to a committed index. A server
@@ -38,6 +38,10 @@ The two quorums share a server if their configurations are the same or one chang
 the same induction. A leader appends a change only when the one before is committed, so both leaders have
 all changes up to that one, and at most one of them knows another.
 
+Reads follow by the same argument. If a later leader had been elected before a read started, the first such
+leader would have a configuration at most one change from that of the leader that confirms the read. So one
+of its voters would have answered the heartbeat in an earlier term, after it had voted.
+
 This module and its small model for TLC are generated from the specification of raftproof. Functions are
 curried. Messages are members of a set if it only matters whether they were sent. Ghost variables are
 history for the proof.
@@ -50,6 +54,7 @@ CONSTANTS
     Value,
     Voters,
     Message,
+    Read,
     WhenAppended,
     MaxTerm,
     MaxIndex
@@ -119,6 +124,11 @@ VARIABLES
     append_commit,          \* leaderCommit: the entries up to this index are committed.
     acknowledgement,        \* Server p has answered the leader of term t that its log matches up to index i.
     told,                   \* A server in term t has told that the entry of term u at index i is committed.
+    requested,              \* A client has started read x.
+    read_index,             \* For read x, the leader of term t has chosen index i, or a lower one.
+    read_ack,               \* Server p was in term t after read x had started.
+    confirmed,              \* Read x may be answered by a server that has applied index i.
+    answered,               \* Read x was answered from the state after the entry at index i.
     \* Ghost variables. History for the proof: no guard and no assignment to other variables depends on it.
     elected,                \* An election was won in term t.
     leader_of,              \* The winner of the election of term t.
@@ -134,6 +144,8 @@ VARIABLES
     append_commit_point,    \* commit_point of the sender of m.
     told_commit_term,       \* commit_term of the server that told so.
     told_commit_point,      \* commit_point of the server that told so.
+    elected_then,           \* When read x started, the election of term t was won.
+    committed_then,         \* When read x started, the leader of term t had committed index i.
     election_last,          \* last_index of the leader of term t at its election.
     election_counted,       \* Up to where changes counted for it.
     election_commit_term,   \* Its commit_term then.
@@ -148,11 +160,12 @@ persistent == <<current_term, voted, voted_for, last_index, log>>
 volatile == <<candidate, leader, commit_index, applied, votes_granted, match_index>>
 messages == <<reached, pre_vote_request, pre_vote, request_vote, vote, append_sent, append_term,
               append_leader, append_prev, append_prev_term, append_last, append_entry, append_commit,
-              acknowledgement, told>>
+              acknowledgement, told, requested, read_index, read_ack, confirmed, answered>>
 ghosts == <<elected, leader_of, voters, leader_last, leader_log, acknowledged, committed, committers,
             commit_term, commit_point, append_commit_term, append_commit_point, told_commit_term,
-            told_commit_point, election_last, election_counted, election_commit_term, election_commit_point,
-            commit_last, commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+            told_commit_point, elected_then, committed_then, election_last, election_counted,
+            election_commit_term, election_commit_point, commit_last, commit_counted, earlier_commit_term,
+            earlier_commit_point, change_settled>>
 vars == <<persistent, volatile, messages, ghosts>>
 
 \* The types of the variables.
@@ -183,6 +196,11 @@ TypeOK ==
     /\ append_commit \in [Message -> Index]
     /\ acknowledgement \subseteq (Server \X Term \X Index)
     /\ told \subseteq (Index \X Term \X Term)
+    /\ requested \subseteq Read
+    /\ read_index \subseteq (Read \X Term \X Index)
+    /\ read_ack \subseteq (Server \X Term \X Read)
+    /\ confirmed \subseteq (Read \X Index)
+    /\ answered \subseteq (Read \X Index)
     /\ elected \in [Term -> BOOLEAN]
     /\ leader_of \in [Term -> Server]
     /\ voters \in [Term -> Quorum]
@@ -197,6 +215,8 @@ TypeOK ==
     /\ append_commit_point \in [Message -> Index]
     /\ told_commit_term \in [Index -> [Term -> [Term -> Term]]]
     /\ told_commit_point \in [Index -> [Term -> [Term -> Index]]]
+    /\ elected_then \in [Read -> [Term -> BOOLEAN]]
+    /\ committed_then \in [Read -> [Term -> [Index -> BOOLEAN]]]
     /\ election_last \in [Term -> Index]
     /\ election_counted \in [Term -> Index]
     /\ election_commit_term \in [Term -> Term]
@@ -304,6 +324,11 @@ Init ==
     /\ append_commit = [m \in Message |-> 0]
     /\ acknowledgement = {}
     /\ told = {}
+    /\ requested = {}
+    /\ read_index = {}
+    /\ read_ack = {}
+    /\ confirmed = {}
+    /\ answered = {}
     /\ elected = [t \in Term |-> FALSE]
     /\ leader_of = [t \in Term |-> FirstServer]
     /\ voters = [t \in Term |-> FirstQuorum]
@@ -318,6 +343,8 @@ Init ==
     /\ append_commit_point = [m \in Message |-> 0]
     /\ told_commit_term = [i \in Index |-> [t \in Term |-> [u \in Term |-> 0]]]
     /\ told_commit_point = [i \in Index |-> [t \in Term |-> [u \in Term |-> 0]]]
+    /\ elected_then = [x \in Read |-> [t \in Term |-> FALSE]]
+    /\ committed_then = [x \in Read |-> [t \in Term |-> [i \in Index |-> FALSE]]]
     /\ election_last = [t \in Term |-> 0]
     /\ election_counted = [t \in Term |-> 0]
     /\ election_commit_term = [t \in Term |-> 0]
@@ -346,7 +373,8 @@ Timeout(n) ==
     /\ vote' = vote \cup {<<n, current_term[n] + 1, n>>}
     /\ UNCHANGED <<last_index, log, leader, commit_index, applied, match_index, pre_vote_request, pre_vote,
                    request_vote, append_sent, append_term, append_leader, append_prev, append_prev_term,
-                   append_last, append_entry, append_commit, acknowledgement, told, ghosts>>
+                   append_last, append_entry, append_commit, acknowledgement, told, requested, read_index,
+                   read_ack, confirmed, answered, ghosts>>
 
 \* A candidate requests votes, with the index and term of its last entry. (section 5.2)
 RequestVote(n) ==
@@ -355,7 +383,8 @@ RequestVote(n) ==
     /\ request_vote' = request_vote \cup {<<n, current_term[n], last_index[n], last_term(n)>>}
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, vote, append_sent,
                    append_term, append_leader, append_prev, append_prev_term, append_last, append_entry,
-                   append_commit, acknowledgement, told, ghosts>>
+                   append_commit, acknowledgement, told, requested, read_index, read_ack, confirmed,
+                   answered, ghosts>>
 
 \* A server that sees a newer term becomes a follower of that term, and has not voted in it yet. (section 5.1;
 \* Figure 2, All Servers)
@@ -385,7 +414,8 @@ HandleRequestVote(n, c, i, u) ==
     /\ vote' = vote \cup {<<n, current_term[n], c>>}
     /\ UNCHANGED <<current_term, last_index, log, volatile, reached, pre_vote_request, pre_vote,
                    request_vote, append_sent, append_term, append_leader, append_prev, append_prev_term,
-                   append_last, append_entry, append_commit, acknowledgement, told, ghosts>>
+                   append_last, append_entry, append_commit, acknowledgement, told, requested, read_index,
+                   read_ack, confirmed, answered, ghosts>>
 
 \* A candidate counts a vote that was given in its term. (section 5.2)
 HandleVote(n, v, t) ==
@@ -421,8 +451,8 @@ BecomeLeader(n, q) ==
     /\ election_commit_point' = [election_commit_point EXCEPT ![current_term[n]] = commit_point[n]]
     /\ UNCHANGED <<persistent, commit_index, applied, votes_granted, messages, committed, committers,
                    commit_term, commit_point, append_commit_term, append_commit_point, told_commit_term,
-                   told_commit_point, commit_last, commit_counted, earlier_commit_term,
-                   earlier_commit_point, change_settled>>
+                   told_commit_point, elected_then, committed_then, commit_last, commit_counted,
+                   earlier_commit_term, earlier_commit_point, change_settled>>
 
 \* A candidate that cannot win, or a leader that hears of no quorum, becomes a follower of its own term.
 \* (section 5.2; thesis, section 6.2)
@@ -442,7 +472,7 @@ RequestPreVote(n, t) ==
     /\ pre_vote_request' = pre_vote_request \cup {<<n, t, last_index[n], last_term(n)>>}
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote, request_vote, vote, append_sent, append_term,
                    append_leader, append_prev, append_prev_term, append_last, append_entry, append_commit,
-                   acknowledgement, told, ghosts>>
+                   acknowledgement, told, requested, read_index, read_ack, confirmed, answered, ghosts>>
 
 \* A server says that it would vote, if the log is as up to date as its own. It may say so to several. (thesis,
 \* section 9.6)
@@ -456,7 +486,8 @@ HandleRequestPreVote(n, c, t, i, u) ==
     /\ pre_vote' = pre_vote \cup {<<n, t, c>>}
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, request_vote, vote, append_sent,
                    append_term, append_leader, append_prev, append_prev_term, append_last, append_entry,
-                   append_commit, acknowledgement, told, ghosts>>
+                   append_commit, acknowledgement, told, requested, read_index, read_ack, confirmed,
+                   answered, ghosts>>
 
 \* A leader appends an entry of its term to its log: a client's command, or a no-op of its own. (section 5.3;
 \* Figure 2, Leaders)
@@ -474,9 +505,9 @@ ClientRequest(n, e) ==
     /\ acknowledged' = [acknowledged EXCEPT ![n][current_term[n]] = last_index[n] + 1]
     /\ UNCHANGED <<current_term, voted, voted_for, volatile, messages, elected, leader_of, voters,
                    committed, committers, commit_term, commit_point, append_commit_term,
-                   append_commit_point, told_commit_term, told_commit_point, election_last,
-                   election_counted, election_commit_term, election_commit_point, commit_last,
-                   commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+                   append_commit_point, told_commit_term, told_commit_point, elected_then, committed_then,
+                   election_last, election_counted, election_commit_term, election_commit_point,
+                   commit_last, commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
 
 \* A leader sends any part of its log, and a commit index. Without entries, the message is a heartbeat. (section
 \* 5.3)
@@ -503,10 +534,12 @@ AppendEntries(n, m, prev, last, commit) ==
     /\ append_commit_term' = [append_commit_term EXCEPT ![m] = commit_term[n]]
     /\ append_commit_point' = [append_commit_point EXCEPT ![m] = commit_point[n]]
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
-                   acknowledgement, told, elected, leader_of, voters, leader_last, leader_log, acknowledged,
-                   committed, committers, commit_term, commit_point, told_commit_term, told_commit_point,
-                   election_last, election_counted, election_commit_term, election_commit_point,
-                   commit_last, commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+                   acknowledgement, told, requested, read_index, read_ack, confirmed, answered, elected,
+                   leader_of, voters, leader_last, leader_log, acknowledged, committed, committers,
+                   commit_term, commit_point, told_commit_term, told_commit_point, elected_then,
+                   committed_then, election_last, election_counted, election_commit_term,
+                   election_commit_point, commit_last, commit_counted, earlier_commit_term,
+                   earlier_commit_point, change_settled>>
 
 \* A candidate that receives AppendEntries from the leader of its term becomes a follower, and keeps its vote.
 \* (section 5.2; Figure 2, Candidates)
@@ -559,10 +592,11 @@ HandleAppendEntries(n, m, k) ==
     /\ UNCHANGED <<current_term, voted, voted_for, candidate, leader, applied, votes_granted, match_index,
                    reached, pre_vote_request, pre_vote, request_vote, vote, append_sent, append_term,
                    append_leader, append_prev, append_prev_term, append_last, append_entry, append_commit,
-                   told, elected, leader_of, voters, leader_last, leader_log, committed, committers,
-                   append_commit_term, append_commit_point, told_commit_term, told_commit_point,
-                   election_last, election_counted, election_commit_term, election_commit_point,
-                   commit_last, commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+                   told, requested, read_index, read_ack, confirmed, answered, elected, leader_of, voters,
+                   leader_last, leader_log, committed, committers, append_commit_term, append_commit_point,
+                   told_commit_term, told_commit_point, elected_then, committed_then, election_last,
+                   election_counted, election_commit_term, election_commit_point, commit_last,
+                   commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
 
 \* A follower that lacks the entry before the new ones refuses them. If it has another entry there, it may
 \* delete that one and all after it; i is the last index then. (section 5.3; Figure 2, AppendEntries)
@@ -595,11 +629,12 @@ AcknowledgeCommitted(n, m, i) ==
     /\ acknowledged' = [acknowledged EXCEPT ![n][current_term[n]] = greater(acknowledged[n][current_term[n]], i)]
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
                    append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
-                   append_entry, append_commit, told, elected, leader_of, voters, leader_last, leader_log,
-                   committed, committers, commit_term, commit_point, append_commit_term,
-                   append_commit_point, told_commit_term, told_commit_point, election_last,
-                   election_counted, election_commit_term, election_commit_point, commit_last,
-                   commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+                   append_entry, append_commit, told, requested, read_index, read_ack, confirmed, answered,
+                   elected, leader_of, voters, leader_last, leader_log, committed, committers, commit_term,
+                   commit_point, append_commit_term, append_commit_point, told_commit_term,
+                   told_commit_point, elected_then, committed_then, election_last, election_counted,
+                   election_commit_term, election_commit_point, commit_last, commit_counted,
+                   earlier_commit_term, earlier_commit_point, change_settled>>
 
 \* A leader advances the match index of a follower that has acknowledged entries. (section 5.3; Figure 2,
 \* Leaders)
@@ -641,8 +676,9 @@ AdvanceCommitIndex(n, i, q) ==
     /\ earlier_commit_point' = [earlier_commit_point EXCEPT ![current_term[n]][i] = commit_point[n]]
     /\ UNCHANGED <<persistent, candidate, leader, applied, votes_granted, match_index, messages, elected,
                    leader_of, voters, leader_last, leader_log, acknowledged, append_commit_term,
-                   append_commit_point, told_commit_term, told_commit_point, election_last,
-                   election_counted, election_commit_term, election_commit_point, change_settled>>
+                   append_commit_point, told_commit_term, told_commit_point, elected_then, committed_then,
+                   election_last, election_counted, election_commit_term, election_commit_point,
+                   change_settled>>
 
 \* A server applies entries that it knows to be committed. (section 5.3; Figure 2, All Servers)
 Apply(n, i) ==
@@ -664,11 +700,12 @@ TellCommitted(n, i) ==
     /\ told_commit_point' = [told_commit_point EXCEPT ![i][log[n][i].term][current_term[n]] = commit_point[n]]
     /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
                    append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
-                   append_entry, append_commit, acknowledgement, elected, leader_of, voters, leader_last,
-                   leader_log, acknowledged, committed, committers, commit_term, commit_point,
-                   append_commit_term, append_commit_point, election_last, election_counted,
-                   election_commit_term, election_commit_point, commit_last, commit_counted,
-                   earlier_commit_term, earlier_commit_point, change_settled>>
+                   append_entry, append_commit, acknowledgement, requested, read_index, read_ack, confirmed,
+                   answered, elected, leader_of, voters, leader_last, leader_log, acknowledged, committed,
+                   committers, commit_term, commit_point, append_commit_term, append_commit_point,
+                   elected_then, committed_then, election_last, election_counted, election_commit_term,
+                   election_commit_point, commit_last, commit_counted, earlier_commit_term,
+                   earlier_commit_point, change_settled>>
 
 \* A server that has an entry learns that it is committed. Of a server in a later term it must not: a leader in
 \* between could still make it delete the entry. (section 5.3, Log Matching: it has all that were committed with
@@ -690,8 +727,82 @@ LearnCommitted(n, i, u, t) ==
     /\ UNCHANGED <<persistent, candidate, leader, applied, votes_granted, match_index, messages, elected,
                    leader_of, voters, leader_last, leader_log, acknowledged, committed, committers,
                    append_commit_term, append_commit_point, told_commit_term, told_commit_point,
-                   election_last, election_counted, election_commit_term, election_commit_point,
-                   commit_last, commit_counted, earlier_commit_term, earlier_commit_point, change_settled>>
+                   elected_then, committed_then, election_last, election_counted, election_commit_term,
+                   election_commit_point, commit_last, commit_counted, earlier_commit_term,
+                   earlier_commit_point, change_settled>>
+
+\* A client of a server starts a read. The server must never use its request id again, not even after a restart.
+\* (thesis, section 6.4)
+StartRead(n, x) ==
+    \* the read is a new one
+    /\ x \notin requested
+    /\ requested' = requested \cup {x}
+    /\ elected_then' = [elected_then EXCEPT ![x] = [t \in Term |-> elected[t]]]
+    /\ committed_then' = [committed_then EXCEPT ![x] = [t \in Term |-> [i \in Index |-> committed[t][i]]]]
+    /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
+                   append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
+                   append_entry, append_commit, acknowledgement, told, read_index, read_ack, confirmed,
+                   answered, elected, leader_of, voters, leader_last, leader_log, acknowledged, committed,
+                   committers, commit_term, commit_point, append_commit_term, append_commit_point,
+                   told_commit_term, told_commit_point, election_last, election_counted,
+                   election_commit_term, election_commit_point, commit_last, commit_counted,
+                   earlier_commit_term, earlier_commit_point, change_settled>>
+
+\* A leader chooses the index that must be applied before a read is answered. An entry of its own term comes
+\* after all entries that earlier leaders have committed. (thesis, section 6.4, steps 1 and 2)
+ChooseReadIndex(n, x, i) ==
+    \* it leads
+    /\ leader[n]
+    \* the read has started
+    /\ x \in requested
+    \* the index is at least its commit index
+    /\ commit_index[n] <= i
+    \* the entry there is of its term
+    /\ 1 <= i /\ i <= last_index[n] /\ log[n][i].term = current_term[n]
+    /\ read_index' = read_index \cup {<<x, current_term[n], j>> : j \in {j \in Index : i <= j}}
+    /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
+                   append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
+                   append_entry, append_commit, acknowledgement, told, requested, read_ack, confirmed,
+                   answered, ghosts>>
+
+\* A server answers a heartbeat. That shows its term to all reads that have started by now. (thesis, section
+\* 6.4, step 3)
+AcknowledgeReads(n) ==
+    /\ read_ack' = read_ack \cup {<<n, current_term[n], x>> : x \in {x \in Read : x \in requested}}
+    /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
+                   append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
+                   append_entry, append_commit, acknowledgement, told, requested, read_index, confirmed,
+                   answered, ghosts>>
+
+\* A leader confirms a read index: a quorum was still in its term after the read had started. (thesis, section
+\* 6.4, step 3)
+ConfirmRead(n, x, k, q) ==
+    \* it leads
+    /\ leader[n]
+    \* it has chosen this index
+    /\ <<x, current_term[n], k>> \in read_index
+    \* every server of a quorum has answered since the read started
+    /\ \A p \in Server : p \in q => p = n \/ <<p, current_term[n], x>> \in read_ack
+    \* a quorum of its configuration agrees
+    /\ IsQuorum(q, configuration(n))
+    /\ confirmed' = confirmed \cup {<<x, k>>}
+    /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
+                   append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
+                   append_entry, append_commit, acknowledgement, told, requested, read_index, read_ack,
+                   answered, ghosts>>
+
+\* A server that has applied the entry at a confirmed read index answers the read from its state machine.
+\* (thesis, section 6.4, steps 4 and 5)
+AnswerRead(n, x, k) ==
+    \* a leader has confirmed the index
+    /\ <<x, k>> \in confirmed
+    \* the server has applied it
+    /\ k <= applied[n]
+    /\ answered' = answered \cup {<<x, applied[n]>>}
+    /\ UNCHANGED <<persistent, volatile, reached, pre_vote_request, pre_vote, request_vote, vote,
+                   append_sent, append_term, append_leader, append_prev, append_prev_term, append_last,
+                   append_entry, append_commit, acknowledgement, told, requested, read_index, read_ack,
+                   confirmed, ghosts>>
 
 \* A server crashes and restarts as a follower with its term, vote and log. Its commit index may be any up to
 \* the one before the crash: a snapshot contains committed entries only. It applies again what came after the
@@ -732,9 +843,9 @@ ChangeConfiguration(n, e) ==
     /\ change_settled' = [change_settled EXCEPT ![current_term[n]][last_index[n] + 1] = settled(n)]
     /\ UNCHANGED <<current_term, voted, voted_for, volatile, messages, elected, leader_of, voters,
                    committed, committers, commit_term, commit_point, append_commit_term,
-                   append_commit_point, told_commit_term, told_commit_point, election_last,
-                   election_counted, election_commit_term, election_commit_point, commit_last,
-                   commit_counted, earlier_commit_term, earlier_commit_point>>
+                   append_commit_point, told_commit_term, told_commit_point, elected_then, committed_then,
+                   election_last, election_counted, election_commit_term, election_commit_point,
+                   commit_last, commit_counted, earlier_commit_term, earlier_commit_point>>
 
 Next ==
     \/ \E n \in Server : Timeout(n)
@@ -757,6 +868,11 @@ Next ==
     \/ \E n \in Server, i \in Index : Apply(n, i)
     \/ \E n \in Server, i \in Index : TellCommitted(n, i)
     \/ \E n \in Server, i \in Index, u, t \in Term : LearnCommitted(n, i, u, t)
+    \/ \E n \in Server, x \in Read : StartRead(n, x)
+    \/ \E n \in Server, x \in Read, i \in Index : ChooseReadIndex(n, x, i)
+    \/ \E n \in Server : AcknowledgeReads(n)
+    \/ \E n \in Server, x \in Read, k \in Index, q \in Quorum : ConfirmRead(n, x, k, q)
+    \/ \E n \in Server, x \in Read, k \in Index : AnswerRead(n, x, k)
     \/ \E n \in Server, commit, i \in Index : Restart(n, commit, i)
     \/ \E n \in Server, e \in Entry : ChangeConfiguration(n, e)
 
@@ -801,6 +917,11 @@ CommitsAgree ==
 LeadersHearNoOtherLeader ==
     \A n \in Server, m \in Message :
        leader[n] /\ m \in append_sent /\ append_term[m] = current_term[n] => append_leader[m] = n
+
+\* A linearizable read sees every write that was acknowledged before it began. (thesis 6.4)
+LinearizableReads ==
+    \A x \in Read, j \in Index, t \in Term, i \in Index :
+       <<x, j>> \in answered /\ committed_then[x][t][i] => i <= j
 
 \* Steps. True of every step. A prime marks the value after it.
 
@@ -1132,6 +1253,51 @@ WhatIsToldIsCommitted ==
           /\ told_commit_term[i][u][t] <= t
           /\ leader_log[told_commit_term[i][u][t]][i].term = u
 
+\* If a leader was elected before a read started, so were the leaders that its last and its applied entries come
+\* from.
+ElectedThen ==
+    \A x \in Read, u \in Term :
+          elected_then[x][u]
+       => /\ elected[u]
+          /\ (1 <= election_last[u] => elected_then[x][leader_log[u][election_last[u]].term])
+          /\ (~WhenAppended /\ 1 <= election_counted[u] => elected_then[x][election_commit_term[u]])
+
+\* An entry that was committed before a read started is committed, by a leader that was elected by then.
+CommittedThen ==
+    \A x \in Read, t \in Term, i \in Index : committed_then[x][t][i] => committed[t][i] /\ elected_then[x][t]
+
+\* Only a read that has started has a read index.
+IndexedReadsHaveStarted ==
+    \A x \in Read, t \in Term, i \in Index : <<x, t, i>> \in read_index => x \in requested
+
+\* Only a read that has started is confirmed or answered.
+ConfirmedReadsHaveStarted ==
+    \A x \in Read, i \in Index : <<x, i>> \in confirmed \/ <<x, i>> \in answered => x \in requested
+
+\* A heartbeat counts only for reads that have started.
+AcknowledgedReadsHaveStarted ==
+    \A v \in Server, t \in Term, x \in Read : <<v, t, x>> \in read_ack => x \in requested
+
+\* A server that has elected a leader before a read started answers for that read in no earlier term.
+VotersReportTheirTerm ==
+    \A x \in Read, u \in Term, v \in Server, t \in Term :
+       elected_then[x][u] /\ v \in voters[u] /\ <<v, t, x>> \in read_ack => u <= t
+
+\* A leader's commit index is at least every index that it has committed in its term.
+LeadersKnowTheirCommits ==
+    \A n \in Server, t \in Term, i \in Index :
+       leader[n] /\ committed[t][i] /\ t = current_term[n] => i <= commit_index[n]
+
+\* A read index is at least every index that was committed before the read, up to the term of its leader.
+ReadIndexCoversEarlierTerms ==
+    \A x \in Read, u \in Term, j \in Index, t \in Term, i \in Index :
+       <<x, u, j>> \in read_index /\ committed_then[x][t][i] /\ t <= u => i <= j
+
+\* A confirmed index, and the index of an answer, is at least every index that was committed before the read.
+ConfirmedIndexCoversAllTerms ==
+    \A x \in Read, j \in Index, t \in Term, i \in Index :
+       (<<x, j>> \in confirmed \/ <<x, j>> \in answered) /\ committed_then[x][t][i] => i <= j
+
 \* Derived properties. They follow from the invariants in every state, by induction on terms and indexes.
 
 \* The leaders of all later terms have an entry that was committed in a term.
@@ -1151,6 +1317,7 @@ Safety ==
     /\ LeaderHasCommittedEntries
     /\ CommitsAgree
     /\ LeadersHearNoOtherLeader
+    /\ LinearizableReads
 
 \* The inductive invariant.
 Inv ==
@@ -1199,6 +1366,15 @@ Inv ==
     /\ CommittersAreAQuorum
     /\ OneChangeAheadAtTheCommit
     /\ WhatIsToldIsCommitted
+    /\ ElectedThen
+    /\ CommittedThen
+    /\ IndexedReadsHaveStarted
+    /\ ConfirmedReadsHaveStarted
+    /\ AcknowledgedReadsHaveStarted
+    /\ VotersReportTheirTerm
+    /\ LeadersKnowTheirCommits
+    /\ ReadIndexCoversEarlierTerms
+    /\ ConfirmedIndexCoversAllTerms
 
 \* For TLC: it explores no successors of states beyond these bounds.
 WithinBounds ==

@@ -22,6 +22,7 @@ def in_universe(specification: Specification, script: Script, configurations: Se
         values=2,
         configurations=configurations or script.configurations,
         when_appended=script.when_appended,
+        reads=1,
     )
     return Evaluator(specification, universe)
 

@@ -57,6 +57,7 @@ from tests.checker.prove.safety.controls.changing import (
     without_guard,
 )
 from tests.checker.prove.safety.controls.harmless import HARMLESS
+from tests.checker.prove.safety.controls.reads import READS
 
 __all__ = ["MUTANTS", "Mutant", "mutant_named"]
 
@@ -777,7 +778,7 @@ MEMBERSHIP = (
     ),
 )
 
-MUTANTS = (*ELECTIONS, *TERMS, *REPLICATION, *COMMITMENT, *TOLD, *REFUSALS, *MEMBERSHIP, *HARMLESS)
+MUTANTS = (*ELECTIONS, *TERMS, *REPLICATION, *COMMITMENT, *TOLD, *REFUSALS, *MEMBERSHIP, *READS, *HARMLESS)
 """All mutants: first those for which the proof fails, then the harmless ones."""
 
 

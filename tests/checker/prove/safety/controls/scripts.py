@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from raftspec.logic.evaluator import State
+from raftspec.raft import applied
 from raftspec.universe import Entry, VoterSets
 from tests.checker.prove.safety.controls.cluster import Cluster
 
@@ -713,6 +714,122 @@ def voters(*sets: Iterable[int]) -> tuple[VoterSets, ...]:
 FEWER = voters((0, 1, 2), (0, 1), (0,), (1, 2))
 MORE = voters((0,), (0, 1), (0, 1, 2))
 
+# Reads
+
+
+def choose(run: Cluster, n: int, index: int) -> None:
+    run.perform("ChooseReadIndex", n=n, x=0, i=index)
+
+
+def confirm(run: Cluster, n: int, index: int, other: int) -> None:
+    run.perform("AcknowledgeReads", n=other)
+    run.perform("ConfirmRead", n=n, x=0, k=index, q=frozenset({n, other}))
+
+
+def answer(run: Cluster, n: int, index: int) -> None:
+    if index > run.number(applied, n):
+        run.perform("Apply", n=n, i=index)
+    run.perform("AnswerRead", n=n, x=0, k=index)
+
+
+def commit_a_second_entry(run: Cluster) -> None:
+    run.append(0)
+    run.replicate(0, 1, 1, 2, commit=1)
+    run.commit(0, 2, 1)
+
+
+def reuse_a_request_id(run: Cluster) -> None:
+    """An old confirmation answers a new read."""
+    commit_an_entry(run)
+    run.perform("StartRead", n=0, x=0)
+    choose(run, 0, 1)
+    confirm(run, 0, 1, 1)
+    commit_a_second_entry(run)
+    run.perform("StartRead", n=0, x=0)
+    answer(run, 0, 1)
+
+
+def read_after_two_commits(run: Cluster, chooser: int) -> None:
+    commit_an_entry(run)
+    commit_a_second_entry(run)
+    run.perform("StartRead", n=0, x=0)
+    choose(run, chooser, 1)
+    confirm(run, 0, 1, 1)
+    answer(run, 0, 1)
+
+
+def choose_before_the_read(run: Cluster) -> None:
+    commit_an_entry(run)
+    choose(run, 0, 1)
+    commit_a_second_entry(run)
+    run.perform("StartRead", n=0, x=0)
+    confirm(run, 0, 1, 1)
+    answer(run, 0, 1)
+
+
+def choose_before_an_own_entry(run: Cluster) -> None:
+    """A new leader does not know yet that the entry is committed."""
+    commit_an_entry(run)
+    run.elect(1, 2)
+    run.perform("StartRead", n=1, x=0)
+    choose(run, 1, 0)
+    confirm(run, 1, 0, 2)
+    answer(run, 1, 0)
+
+
+def confirm_any_index(run: Cluster) -> None:
+    commit_an_entry(run)
+    run.perform("StartRead", n=0, x=0)
+    confirm(run, 0, 0, 1)
+    answer(run, 0, 0)
+
+
+def read_at_a_deposed_leader(run: Cluster, quorum: Iterable[int], early_answer: bool = False) -> None:
+    """Server 1 commits a second entry in term 2. Server 0 still leads term 1, and answers without that entry."""
+    commit_an_entry(run)
+    if early_answer:
+        run.perform("AcknowledgeReads", n=1)
+    run.elect(1, 2, term=2)
+    run.append(1)
+    run.replicate(1, 2, 0, 2)
+    run.commit(1, 2, 2)
+    run.perform("StartRead", n=0, x=0)
+    choose(run, 0, 1)
+    run.perform("ConfirmRead", n=0, x=0, k=1, q=frozenset(quorum))
+    answer(run, 0, 1)
+
+
+def confirm_at_a_new_server(run: Cluster) -> None:
+    """Server 3 only knows the first configuration, in which the deposed leader alone is a quorum."""
+    run.elect(0)
+    run.change(0, (0, 1))
+    run.commit(0, 1)
+    run.perform("Apply", n=0, i=1)
+    run.change(0, (0, 1, 2))
+    run.replicate(0, 1, 0, 2)
+    run.commit(0, 2, 1)
+    run.tell_applied(0, 1, 2)
+    run.elect(1, 2)
+    run.append(1)
+    run.replicate(1, 2, 0, 3)
+    run.commit(1, 3, 2)
+    run.perform("StartRead", n=0, x=0)
+    choose(run, 0, 2)
+    run.hear(3, 1)
+    run.perform("AcknowledgeReads", n=0)
+    run.perform("ConfirmRead", n=3, x=0, k=2, q=frozenset({0}))
+    answer(run, 0, 2)
+
+
+def answer_at_a_follower(run: Cluster, index: int) -> None:
+    """Server 2 has applied nothing."""
+    commit_an_entry(run)
+    run.perform("StartRead", n=2, x=0)
+    choose(run, 0, 1)
+    confirm(run, 0, 1, 1)
+    run.perform("AnswerRead", n=2, x=0, k=index)
+
+
 SCRIPTS: Mapping[str, Script] = {
     "time-out-while-leading": Script(time_out_while_leading),
     "campaign-in-the-same-term": Script(candidates_without_a_term),
@@ -800,5 +917,17 @@ SCRIPTS: Mapping[str, Script] = {
     "campaign-two-changes-behind": Script(campaign_two_changes_behind, configurations=MORE),
     "applied-goes-back": Script(lambda run: lead_two_changes_behind(run, "Apply"), configurations=MORE),
     "lead-on-after-restart": Script(lambda run: lead_two_changes_behind(run, "Restart", commit=2), configurations=MORE),
+    "reuse-a-request-id": Script(reuse_a_request_id),
+    "choose-as-follower": Script(lambda run: read_after_two_commits(run, chooser=1)),
+    "choose-before-the-read": Script(choose_before_the_read),
+    "choose-below-the-commit-index": Script(lambda run: read_after_two_commits(run, chooser=0)),
+    "choose-before-an-own-entry": Script(choose_before_an_own_entry),
+    "acknowledge-future-reads": Script(lambda run: read_at_a_deposed_leader(run, (0, 1), early_answer=True)),
+    "confirm-any-index": Script(confirm_any_index),
+    "confirm-without-answers": Script(lambda run: read_at_a_deposed_leader(run, (0, 1))),
+    "confirm-by-any-quorum": Script(lambda run: read_at_a_deposed_leader(run, (0,)), configurations=FEWER),
+    "confirm-as-follower": Script(confirm_at_a_new_server, servers=4, configurations=MORE),
+    "answer-unconfirmed": Script(lambda run: answer_at_a_follower(run, 0)),
+    "answer-before-applying": Script(lambda run: answer_at_a_follower(run, 1)),
 }
 """Scripts by mutant name. Mutants without a script break nothing in any execution."""

@@ -1,0 +1,13 @@
+"""Executes the source code of pure Python functions on Z3 terms, for all arguments at once. It knows no Raft.
+
+Integers, tuples and sets have no bound, and loops need no written invariant. Code that it does not model raises
+`UnsupportedError`. docs/reference/supported-python.md lists the constructs. From the bottom up:
+
+- `terms`: Z3 formulas. `path`: the facts and the goals of one path, and the solver.
+- `source`: checks that functions and classes are what their source code says.
+- `values`: records, unions, sets and sequences. `sequences` and `operators`: Python's operations on them.
+- `conversion`: symbolic values for real values and for types.
+- `library`: built-in functions. `loops`: variables in loops of any length.
+- `expressions`, `statements` and `calls`: the syntax. Start with `calls.Interpreter`.
+- `examples` finds real values on a path, and `smtlib` exports queries. No proof depends on these two.
+"""

@@ -1,0 +1,265 @@
+"""Calls of functions, attributes of objects, and constructors."""
+
+import ast
+import enum
+import inspect
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import cache, lru_cache, partial
+from types import FunctionType, ModuleType
+from typing import Any
+
+from raftproof.interpreter.conversion import field_names, lifted
+from raftproof.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
+from raftproof.interpreter.library import CALLBACKS, FUNCTIONS, METHODS, replaced, type_of
+from raftproof.interpreter.path import LimitError, Place, UnsupportedError, path
+from raftproof.interpreter.source import binds, class_member, definition_of, global_value, inside, require_plain
+from raftproof.interpreter.statements import Frame
+from raftproof.interpreter.values import Record, Union, Value, explicit, kind_name, split
+
+MAX_CALL_DEPTH = 30
+
+
+@dataclass(eq=False)
+class Method(Callee):
+    """A function with its first argument."""
+
+    function: FunctionType
+    owner: Value
+
+
+@dataclass(eq=False)
+class BuiltInMethod(Callee):
+    """A model from `library` with its first argument."""
+
+    model: Callable[..., Value]
+
+
+class Interpreter:
+    """Executes calls on the current path. `forks` selects the functions in which conditions fork the path.
+
+    Forks make more paths, merging makes larger formulas. The choice only affects speed.
+
+    Examples:
+        >>> from calendar import isleap
+        >>> year = path.unknown("year")
+        >>> path.knows(Interpreter().call(isleap, 4 * year + 1) == False)
+        True
+    """
+
+    def __init__(self, forks: Callable[[FunctionType], bool] = lambda _: False) -> None:
+        self._forks = forks
+        self._depth = 0
+
+    def call(self, function: Value, /, *arguments: Value, **keywords: Value) -> Value:
+        """Return the result of a call. Raises UnsupportedError and NoValueError: use it within `path.explore`."""
+        match function:
+            case Union():
+                return split(function, lambda each: self.call(each, *arguments, **keywords))
+            case Method():
+                return self.call(function.function, function.owner, *arguments, **keywords)
+            case BuiltInMethod():
+                return call_model(function.model, arguments, keywords)
+            case Closure():
+                given = bound_arguments(function.node.args, function.defaults, arguments, keywords)
+                return self._run(Frame(self, function.function, function.node, False), function.variables | given)
+            case FunctionType():
+                frame = Frame(self, function, definition_of(function), self._forks(function))
+                return self._run(frame, first_variables(function, arguments, keywords))
+            case _ if function is getattr and len(arguments) == 2 and isinstance(arguments[1], str) and not keywords:
+                return self.attribute(*arguments)
+            case _ if callable(function) and function in FUNCTIONS:
+                return self._call_built_in(function, list(arguments), keywords)
+            case type():
+                return self._construct(function, arguments, keywords)
+        raise UnsupportedError(f"a call of {getattr(function, '__name__', kind_name(function))}")
+
+    def _run(self, frame: Frame, variables: Variables) -> Value:
+        if self._depth >= MAX_CALL_DEPTH:
+            raise LimitError(f"calls that are nested more than {MAX_CALL_DEPTH} deep")
+        place = path.place
+        code = frame.function.__code__
+        path.place = Place(code.co_filename, frame.node.lineno, code.co_qualname)
+        self._depth += 1
+        try:
+            return frame.run(variables)
+        finally:
+            self._depth -= 1
+            path.place = place
+
+    def _call_built_in(self, function: Any, arguments: list[Value], keywords: dict[str, Value]) -> Value:
+        where = CALLBACKS.get(function)
+        if where == 0 and arguments and not (function is filter and arguments[0] is None):
+            arguments[0] = partial(self._call_eagerly, arguments[0])
+        if where in keywords:
+            keywords[where] = partial(self._call_eagerly, keywords[where])
+        return call_model(FUNCTIONS[function], arguments, keywords)
+
+    def _call_eagerly(self, function: Value, item: Value) -> Value:
+        return eager(self.call(function, item))
+
+    def _construct(self, cls: type, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Record:
+        if field_names(cls) is None:
+            return self.initialize(Record(cls, {}), cls.__mro__, arguments, keywords)
+        signature = real_signature(cls)
+        try:
+            given = signature.bind(*arguments, **keywords).arguments
+        except TypeError:
+            path.raises("TypeError")
+        parameters = signature.parameters
+        return Record(
+            cls, {n: given[n] if n in given else lifted(parameters[n].default) for n in field_names(cls) or ()}
+        )
+
+    def initialize(
+        self, instance: Record, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]
+    ) -> Record:
+        """Return an instance after the first `__init__` of some classes."""
+        require_plain(instance.cls)
+        function = class_member(classes, "__init__")
+        if not isinstance(function, FunctionType):
+            if function is not object.__init__ or arguments or keywords or issubclass(instance.cls, enum.Enum):
+                raise UnsupportedError(f"a call of {instance.cls.__name__}")
+            return instance
+        frame = Constructor(self, function, definition_of(function), False)
+        return self._run(frame, first_variables(function, (instance, *arguments), keywords))  # type: ignore[no-any-return]
+
+    def attribute(self, owner: Value, name: str) -> Value:
+        """Return `owner.name`."""
+        if isinstance(owner, Union):
+            return split(owner, lambda each: self.attribute(each, name))
+        if name.startswith("__"):
+            raise UnsupportedError(f"the attribute {name}")
+        if isinstance(owner, ModuleType):
+            return lifted(global_value(vars(owner), name))
+        if isinstance(owner, type):
+            require_plain(owner)
+            members: Any = owner.__members__ if isinstance(owner, enum.EnumType) else {}
+            return lifted(members[name]) if name in members else self._member(owner.__mro__, name, owner, None)
+        if isinstance(owner, Super):
+            return self._member(owner.classes, name, owner.instance.cls, owner.instance)
+        if isinstance(owner, enum.Enum) and name in ("name", "value") and is_of_enum(type(owner), name):
+            return lifted(getattr(owner, name))
+        cls = type_of(owner)
+        if name in METHODS.get(cls, ()):
+            return BuiltInMethod(partial(METHODS[cls][name], owner))
+        if isinstance(owner, Record) and cls is not dict and name in owner.fields:
+            return owner.fields[name]
+        return self._member(cls.__mro__, name, cls, owner)
+
+    def _member(self, classes: tuple[type, ...], name: str, cls: type, instance: Value) -> Value:
+        """Return an attribute that a class defines. `instance` is None if it is read from the class itself."""
+        if name == "_replace" and isinstance(instance, Record) and issubclass(cls, tuple):
+            return BuiltInMethod(partial(replaced, tuple, instance))
+        try:
+            member = class_member(classes, name)
+        except KeyError:
+            path.raises("AttributeError")
+        if type(member) is property and instance is not None:
+            return self.call(member.fget, instance)
+        if type(member) is staticmethod:
+            return lifted(member.__func__)
+        if type(member) is classmethod:
+            return Method(member.__func__, cls)  # type: ignore[arg-type]
+        return Method(member, instance) if type(member) is FunctionType and instance is not None else lifted(member)
+
+
+class Constructor(Frame):
+    """Executes `__init__`. It may only assign and read attributes of the new object, which so has no alias."""
+
+    caller: Interpreter
+
+    @property
+    def own_name(self) -> str:
+        return self.function.__code__.co_varnames[0]
+
+    def run(self, variables: Variables) -> Value:
+        statements = definition_of(self.function).body
+        if inside(self.node, ast.Yield, ast.YieldFrom, ast.Lambda, ast.GeneratorExp, ast.For, ast.While):
+            raise UnsupportedError("a constructor with a loop, a lambda or a generator")
+        if len(inside(self.node, ast.FunctionDef)) > 1 or any(each.value for each in inside(self.node, ast.Return)):
+            raise UnsupportedError("a constructor with a nested function, or one that returns a value")
+        if not self.function.__code__.co_argcount or binds(statements, self.own_name):
+            raise UnsupportedError("a constructor that assigns its first parameter, or has none")
+        return self.body(variables, lambda _, last: last[self.own_name])
+
+    def simple_statement(self, node: ast.stmt, variables: Variables) -> Variables:
+        instance = variables[self.own_name]
+        match node:
+            case ast.Expr(ast.Call(ast.Attribute(ast.Call(ast.Name("super"), [], []), "__init__")) as call):
+                if self.load("super", variables) is super:
+                    new = self.caller.initialize(instance, variables[SUPER].classes, *self.arguments(call, variables))
+                    return {**variables, self.own_name: new}
+            case ast.Assign([ast.Attribute(ast.Name(self.own_name), name)], value):
+                if hasattr(instance.cls, name) or name.startswith("__") or not instance.cls.__dictoffset__:
+                    raise UnsupportedError(f"a patched method or a replaced attribute of the class ({name})")
+                return {**variables, self.own_name: instance.but(**{name: eager(self.value(value, variables))})}
+        return super().simple_statement(node, variables)
+
+    def value(self, node: ast.expr, variables: Variables) -> Value:
+        match node:
+            case ast.Attribute(ast.Name(self.own_name), name) if name in variables[self.own_name].fields:
+                return variables[self.own_name].fields[name]
+            case ast.Name(self.own_name | "super"):
+                raise UnsupportedError("a constructor that calls methods or passes the new object on")
+        return super().value(node, variables)
+
+
+def is_of_enum(cls: type, name: str) -> bool:
+    return next(each for each in cls.__mro__ if name in vars(each)) is enum.Enum
+
+
+def call_model(model: Callable[..., Value], arguments: Any, keywords: dict[str, Value]) -> Value:
+    try:
+        real_signature(model).bind(*arguments, **keywords)
+    except TypeError:
+        raise UnsupportedError("a built-in function with these arguments") from None
+    return model(*arguments, **keywords)
+
+
+def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Variables:
+    """Return the variables with which a call begins."""
+    node = definition_of(function)
+    names = function.__code__.co_varnames[: function.__code__.co_argcount]
+    real = dict(zip(names[::-1], (function.__defaults__ or ())[::-1], strict=False)) | (function.__kwdefaults__ or {})
+    variables = bound_arguments(node.args, {name: lifted(value) for name, value in real.items()}, arguments, keywords)
+    if function.__closure__ and names and not binds(node.body, names[0]):
+        cls = function.__closure__[0].cell_contents
+        instance = variables[names[0]]
+        if isinstance(instance, Record) and cls in instance.cls.__mro__:
+            classes = instance.cls.__mro__
+            variables[SUPER] = Super(classes[classes.index(cls) + 1 :], instance)
+    return variables
+
+
+def bound_arguments(
+    parameters: ast.arguments, defaults: dict[str, Value], arguments: tuple[Value, ...], keywords: dict[str, Value]
+) -> Variables:
+    signature = signature_of(parameters)
+    try:
+        given = defaults | signature.bind_partial(*arguments, **keywords).arguments
+    except TypeError:
+        path.raises("TypeError")
+    if parameters.vararg:
+        given[parameters.vararg.arg] = explicit(given.get(parameters.vararg.arg, ()))
+    if parameters.kwarg:
+        given[parameters.kwarg.arg] = Record(dict, given.get(parameters.kwarg.arg, {}))
+    path.raises_unless(given.keys() == signature.parameters.keys(), "TypeError")
+    return given
+
+
+@cache
+def signature_of(parameters: ast.arguments) -> inspect.Signature:
+    groups: dict[Any, Any] = {
+        inspect.Parameter.POSITIONAL_ONLY: parameters.posonlyargs,
+        inspect.Parameter.POSITIONAL_OR_KEYWORD: parameters.args,
+        inspect.Parameter.VAR_POSITIONAL: [parameters.vararg],
+        inspect.Parameter.KEYWORD_ONLY: parameters.kwonlyargs,
+        inspect.Parameter.VAR_KEYWORD: [parameters.kwarg],
+    }
+    return inspect.Signature(
+        [inspect.Parameter(each.arg, kind) for kind, group in groups.items() for each in group if each]
+    )
+
+
+real_signature = lru_cache(maxsize=256)(inspect.signature)

@@ -1,0 +1,148 @@
+"""Symbolic values for real values and for types."""
+
+import enum
+from dataclasses import replace
+from functools import cache, reduce
+from types import MemberDescriptorType, NoneType, UnionType
+from typing import Any, get_args, get_origin, get_type_hints
+
+import msgspec
+
+from raftproof.interpreter.path import UnsupportedError, path
+from raftproof.interpreter.sequences import exists
+from raftproof.interpreter.source import class_member, is_constant, require_plain
+from raftproof.interpreter.terms import BOOL, FINITE_SET, Term, all_of, any_of, if_else, implies, negation
+from raftproof.interpreter.values import (
+    Bytes,
+    Case,
+    Items,
+    Record,
+    Union,
+    Value,
+    cases,
+    explicit,
+    kind,
+    merged,
+    ranged,
+    set_named,
+    set_of,
+)
+
+TUPLE_FIELD = type(vars(Case)["value"])
+
+
+def field_names(cls: type) -> tuple[str, ...] | None:
+    """Return the fields of a Struct or a named tuple; None for another class. Raises UnsupportedError."""
+    if not issubclass(cls, msgspec.Struct) and not (issubclass(cls, tuple) and hasattr(cls, "_fields")):
+        return None
+    require_plain(cls)
+    names = cls.__struct_fields__ if issubclass(cls, msgspec.Struct) else cls._fields
+    is_generated = issubclass(cls, msgspec.Struct) or (cls.__base__ is tuple and "__new__" in vars(cls))
+    if not (is_generated and all(reads_field(cls, name, position) for position, name in enumerate(names))):
+        raise UnsupportedError(f"a subclass of a tuple, or a class that replaces a field ({cls.__name__})")
+    return names
+
+
+def reads_field(cls: type, name: str, position: int) -> bool:
+    """Return whether the attribute of a record class is the one that reads a field."""
+    descriptor = class_member(cls.__mro__, name)
+    if issubclass(cls, tuple):
+        return type(descriptor) is TUPLE_FIELD and descriptor.__get__(tuple(range(len(cls._fields)))) == position  # type: ignore[attr-defined]
+    return type(descriptor) is MemberDescriptorType and descriptor.__name__ == name
+
+
+@cache
+def field_types(cls: type) -> dict[str, Any]:
+    return get_type_hints(cls)
+
+
+def lifted(value: Any) -> Value:
+    """Return the symbolic form of a real value. Raises UnsupportedError, above all for one that could change."""
+    cls = type(value)
+    if cls in (int, bool) or is_constant(value):
+        return value
+    if cls is bytes:
+        return Bytes(len(value), int.from_bytes(value))
+    if cls is tuple:
+        return explicit(map(lifted, value))
+    if cls is frozenset and all(type(member) is int for member in value):
+        return set_of(lambda x: any_of(*(x == member for member in sorted(value))))
+    names = field_names(cls)
+    if names is None:
+        raise UnsupportedError(f"a constant or a global variable of type {cls.__name__}")
+    return Record(cls, {name: lifted(getattr(value, name)) for name in names})
+
+
+def natural(stem: str) -> Term:
+    number = path.unknown(stem)
+    return if_else(number < 0, 0, number)
+
+
+def arbitrary(hint: Any, stem: str) -> Value:
+    """Return any int, bool, bytes, None, frozenset[int], tuple[T, ...], member of an enum, record or union."""
+    origin = get_origin(hint)
+    if hint is NoneType:
+        return None
+    if hint is int:
+        return path.unknown(stem)
+    if hint is bool:
+        return path.unknown(stem, BOOL)
+    if hint is bytes:
+        return Bytes(natural(f"{stem}_size"), path.unknown(stem))
+    if origin is frozenset:
+        return set_named(path.unknown(stem, FINITE_SET))
+    if origin is tuple and get_args(hint)[1:] == (...,):
+        return Items([ranged(0, natural(f"{stem}_length"), lambda _: arbitrary(get_args(hint)[0], stem))])
+    if origin is UnionType or isinstance(hint, enum.EnumType):
+        options = [arbitrary(each, stem) for each in get_args(hint)] if origin else list(map(lifted, hint))
+        return reduce(lambda a, b: merged(path.unknown(f"{stem}_case", BOOL), a, b), options)
+    names = None if origin else field_names(hint)
+    if names is None:
+        raise UnsupportedError(f"a field of type {hint}")
+    return Record(hint, {name: arbitrary(field_types(hint)[name], name) for name in names})
+
+
+def has_type(value: Value, hint: Any) -> Term:
+    """Return whether a value is one that `arbitrary(hint)` stands for."""
+    origin = get_origin(hint)
+    if isinstance(value, Union):
+        return all_of(*(implies(condition, has_type(each, hint)) for condition, each in value.cases))
+    if origin is UnionType:
+        return any_of(*(has_type(value, each) for each in get_args(hint)))
+    if value is None or isinstance(value, enum.Enum):
+        return type(value) is hint
+    if kind(value) is not (origin or hint):
+        return False
+    if origin is tuple:
+        return negation(exists(value, lambda item: negation(has_type(item, get_args(hint)[0]))))
+    if isinstance(value, Record):
+        return all_of(*(has_type(field, field_types(hint)[name]) for name, field in value.fields.items()))
+    return True
+
+
+def narrowed(value: Value, hint: Any) -> Value:
+    """Return a value that `has_type`, without the cases of its unions that have another type."""
+    options = classes_in(hint)
+    if isinstance(value, Union):
+        kept = [Case(condition, narrowed(each, hint)) for condition, each in value.cases if class_of(each) in options]
+        return Union(kept) if len(kept) > 1 else kept[0].value if kept else value
+    if isinstance(value, Record) and value.cls in options:
+        return Record(
+            value.cls, {name: narrowed(each, field_types(value.cls)[name]) for name, each in value.fields.items()}
+        )
+    if isinstance(value, Items) and tuple in options:
+        wanted = get_args(options[tuple])[0]
+        parts = [
+            part for part in value.parts if any(class_of(case.value) in classes_in(wanted) for case in cases(part.item))
+        ]
+        return Items([replace(part, item=narrowed(part.item, wanted)) for part in parts])
+    return value
+
+
+def class_of(value: Value) -> Any:
+    return type(value) if value is None or isinstance(value, enum.Enum) else kind(value)
+
+
+def classes_in(hint: Any) -> dict[type, Any]:
+    """Return the alternatives of a type, by their class."""
+    return {get_origin(each) or each: each for each in (get_args(hint) if get_origin(hint) is UnionType else [hint])}

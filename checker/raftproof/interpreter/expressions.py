@@ -1,0 +1,300 @@
+"""Evaluates expressions. The local variables are a dict that is never changed."""
+
+import ast
+from collections import ChainMap
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cache
+from types import FunctionType, GeneratorType, GenericAlias
+from typing import Any, Protocol
+
+from raftproof.interpreter.conversion import lifted
+from raftproof.interpreter.library import as_key, looked_up
+from raftproof.interpreter.loops import assigned_value
+from raftproof.interpreter.operators import as_set, compared, computed
+from raftproof.interpreter.path import UnsupportedError, path
+from raftproof.interpreter.sequences import as_sequence, item_at, length, sliced, truth
+from raftproof.interpreter.source import Function, bound_names, definition_of, global_value, inside
+from raftproof.interpreter.terms import Term, negation
+from raftproof.interpreter.values import (
+    Items,
+    Part,
+    Record,
+    Union,
+    Value,
+    branch,
+    kind,
+    mapped,
+    number,
+    parts_of,
+    split,
+)
+
+Variables = dict[Any, Value]
+"""The values of a frame by name. The keys in angle brackets are the interpreter's own."""
+
+SUPER = "<super>"
+
+
+class Callee:
+    """A value that keeps other values for a later call."""
+
+
+@dataclass(eq=False)
+class Closure(Callee):
+    """A lambda or a nested function, with the variables that it saw when it was made."""
+
+    function: FunctionType
+    node: Function
+    variables: Variables
+    defaults: dict[str, Value]
+
+
+@dataclass(eq=False)
+class Super(Callee):
+    """The result of `super()`: the classes in which to look, and the instance."""
+
+    classes: tuple[type, ...]
+    instance: Value
+
+
+class Caller(Protocol):
+    """Executes calls, which contain expressions again: see `calls.Interpreter`."""
+
+    def call(self, function: Value, /, *arguments: Value, **keywords: Value) -> Value: ...
+
+    def attribute(self, owner: Value, name: str) -> Value: ...
+
+
+def is_lazy(value: Value) -> bool:
+    """Return whether a value may read variables later: CPython does, while the interpreter has read them already."""
+    match value:
+        case Union():
+            return any(is_lazy(case.value) for case in value.cases)
+        case Record():
+            return any(map(is_lazy, value.fields.values()))
+        case Items():
+            return value.cls is GeneratorType or any(is_lazy(part.item) for part in value.parts)
+    return isinstance(value, Callee)
+
+
+def eager(value: Value) -> Value:
+    if is_lazy(value):
+        raise UnsupportedError("a lambda or an iterator that is stored for later")
+    return value
+
+
+@cache
+def captured_names(node: ast.AST) -> frozenset[str]:
+    """Return the names that the lambdas, nested functions and generator expressions within a node read."""
+    lazy = inside(node, ast.Lambda, ast.FunctionDef, ast.GeneratorExp)
+    return frozenset(name.id for each in lazy for name in inside(each, ast.Name))
+
+
+class Evaluator:
+    """Evaluates the expressions of one call. `node` is the definition of `function`, or of a closure within it.
+
+    Attributes:
+        forks: Whether a condition forks the path; otherwise both sides are merged.
+        pinned: Variables that must not be assigned again, because a lazy value reads them.
+    """
+
+    def __init__(self, caller: Caller, function: FunctionType, node: Function, forks: bool) -> None:
+        self.caller = caller
+        self.function = function
+        self.node = node
+        self.forks = forks
+        self.pinned: set[str] = set()
+
+    def load(self, name: str, variables: Variables) -> Value:
+        if name in variables:
+            return assigned_value(name, variables[name])
+        if name in bound_names(definition_of(self.function)) or name == "__class__":
+            raise UnsupportedError(f"a variable that may have no value ({name})")
+        return lifted(global_value(ChainMap(self.function.__globals__, self.function.__builtins__), name))  # type: ignore[attr-defined]
+
+    def bind(self, target: ast.expr, value: Value, variables: Variables) -> Variables:
+        """Return the variables after an assignment to a name, or to a tuple of targets."""
+        if isinstance(target, ast.Name):
+            return {**variables, target.id: value}
+        if not isinstance(target, ast.Tuple | ast.List) or inside(target, ast.Starred):
+            raise UnsupportedError(f"an assignment to `{ast.unparse(target)}`")
+        items = Items(parts_of(value))
+        path.raises_unless(length(items) == len(target.elts), "ValueError")
+        for position, inner in enumerate(target.elts):
+            variables = self.bind(inner, item_at(items, position), variables)
+        return variables
+
+    def test(self, node: ast.expr, variables: Variables) -> Term:
+        """Return the truth of an expression."""
+        if not isinstance(node, ast.BoolOp):
+            return truth(self.value(node, variables))
+        return self._tests(isinstance(node.op, ast.Or), node.values, variables)
+
+    def _tests(self, is_or: bool, operands: Sequence[ast.expr], variables: Variables) -> Term:
+        if not operands:
+            return not is_or
+        holds = self.test(operands[0], variables)
+        if len(operands) == 1:
+            return holds
+        is_decided = holds if is_or else negation(holds)
+        return branch(is_decided, lambda: is_or, lambda: self._tests(is_or, operands[1:], variables))
+
+    def value(self, node: ast.expr, variables: Variables) -> Value:  # noqa: C901 - one case for each construct
+        match node:
+            case ast.Name(name):
+                return self.load(name, variables)
+            case ast.Attribute(owner, name):
+                return self.caller.attribute(self.value(owner, variables), name)
+            case ast.Constant(constant):
+                return lifted(constant)
+            case ast.Call():
+                return self._call(node, variables)
+            case ast.Compare(left, signs, operands):
+                return self._chain(self.value(left, variables), signs, operands, variables)
+            case ast.BinOp(left, sign, right):
+                return computed(sign, self.value(left, variables), self.value(right, variables))
+            case ast.BoolOp(sign, operands):
+                return self._junction(isinstance(sign, ast.Or), operands, variables)
+            case ast.UnaryOp(ast.Not(), operand):
+                return negation(self.test(operand, variables))
+            case ast.UnaryOp(ast.USub(), operand):
+                return -number(self.value(operand, variables))
+            case ast.IfExp(test, then, otherwise):
+                holds = self.test(test, variables)
+                return branch(
+                    holds, lambda: self.value(then, variables), lambda: self.value(otherwise, variables), self.forks
+                )
+            case ast.Subscript(owner, index):
+                return split(self.value(owner, variables), lambda each: self._subscript(each, index, variables))
+            case ast.Tuple(items):
+                return self._display(items, variables)
+            case ast.List(items):
+                return Items(self._display(items, variables).parts, list)
+            case ast.Set(items):
+                return as_set(self._display(items, variables), set)
+            case ast.Dict(keys, values):
+                return self._table(list(zip(keys, values, strict=True)), variables)
+            case ast.GeneratorExp():
+                return Items(self._comprehension(node, variables), GeneratorType)
+            case ast.ListComp():
+                return Items(self._comprehension(node, variables), list)
+            case ast.SetComp():
+                return as_set(Items(self._comprehension(node, variables)), set)
+            case ast.Lambda():
+                return self.closure(node, variables)
+            case ast.NamedExpr() if node in variables:  # see `Frame.with_walrus`
+                return variables[node]
+            case ast.JoinedStr():
+                path.raises("formatted text, which is only supported for errors")
+        raise UnsupportedError(f"`{ast.unparse(node)}`")
+
+    def closure(self, node: Function, variables: Variables) -> Closure:
+        if inside(node, ast.Yield, ast.YieldFrom):
+            raise UnsupportedError("a nested generator function")
+        parameters = node.args
+        positional = [*parameters.posonlyargs, *parameters.args][::-1]
+        pairs = [
+            *zip(positional, parameters.defaults[::-1], strict=False),
+            *zip(parameters.kwonlyargs, parameters.kw_defaults, strict=True),
+        ]
+        defaults = {each.arg: self.value(default, variables) for each, default in pairs if default}
+        hidden = {SUPER, *bound_names(node)}
+        visible = {name: value for name, value in variables.items() if name not in hidden}
+        return Closure(self.function, node, visible, defaults)
+
+    def _call(self, node: ast.Call, variables: Variables) -> Value:
+        function = self.value(node.func, variables)
+        if function is super:
+            if node.args or node.keywords or ast.unparse(node.func) != "super" or SUPER not in variables:
+                raise UnsupportedError("super() with arguments, or within a comprehension or a lambda")
+            return variables[SUPER]
+        arguments, keywords = self.arguments(node, variables)
+        return self.caller.call(function, *arguments, **keywords)
+
+    def arguments(self, node: ast.Call, variables: Variables) -> tuple[list[Value], dict[str, Value]]:
+        given = self._display(node.args, variables)
+        if not given.is_explicit:
+            raise UnsupportedError("a call with an unknown number of arguments")
+        keywords: dict[str, Value] = {}
+        for each in node.keywords:
+            value = self.value(each.value, variables)
+            new = {each.arg: value} if each.arg else fields_of_table(value)
+            path.raises_unless(keywords.keys().isdisjoint(new), "TypeError")
+            keywords |= new
+        return [part.item for part in given.parts], keywords
+
+    def _subscript(self, owner: Value, index: ast.expr, variables: Variables) -> Value:
+        if isinstance(index, ast.Slice):
+            if index.step:
+                raise UnsupportedError("a slice with a step")
+            start, stop = (each and self.value(each, variables) for each in (index.lower, index.upper))
+            items = as_sequence(owner)
+            return split(start, lambda low: split(stop, lambda high: sliced(items, bound_of(low), bound_of(high))))
+        key = self.value(index, variables)
+        if any(owner is each for each in (tuple, list, set, frozenset, dict)):
+            return GenericAlias(owner, ())  # in an annotation; no operation supports it
+        if isinstance(owner, Record) and owner.cls is dict:
+            return looked_up(owner, key, lambda: path.raises("KeyError"))
+        return item_at(as_sequence(owner), number(key))
+
+    def _display(self, items: Sequence[ast.expr], variables: Variables) -> Items:
+        parts = []
+        for item in items:
+            if isinstance(item, ast.Starred):
+                parts += parts_of(self.value(item.value, variables))
+            else:
+                parts.append(Part(self.value(item, variables)))
+        return Items(parts)
+
+    def _table(self, pairs: Sequence[tuple[ast.expr | None, ast.expr]], variables: Variables) -> Record:
+        fields: dict[Any, Value] = {}
+        for key, item in pairs:
+            if key is None:
+                fields |= fields_of_table(self.value(item, variables))
+                continue
+            constant = as_key(self.value(key, variables))
+            fields[constant] = self.value(item, variables)
+        return Record(dict, fields)
+
+    def _comprehension(self, node: ast.GeneratorExp | ast.ListComp | ast.SetComp, variables: Variables) -> list[Part]:
+        source = node.generators[0]
+        if len(node.generators) > 1 or source.is_async:
+            raise UnsupportedError("a comprehension with several `for`")
+        outer = {name: value for name, value in variables.items() if name != SUPER}
+
+        def one_item(item: Value) -> tuple[Term, Value]:
+            inner = self.bind(source.target, item, outer)
+            keep = self._tests(False, source.ifs, inner)
+            results = [] if keep is False else path.attempt(keep, lambda: eager(self.value(node.elt, inner)))
+            return (keep, results[0]) if results else (False, None)
+
+        return mapped(self.value(source.iter, variables), one_item)
+
+    def _junction(self, is_or: bool, operands: Sequence[ast.expr], variables: Variables) -> Value:
+        def decided(value: Value) -> Value:
+            stops = truth(value) if is_or else negation(truth(value))
+            result = is_or if kind(value) is bool else value
+            return branch(stops, lambda: result, lambda: self._junction(is_or, operands[1:], variables))
+
+        value = self.value(operands[0], variables)
+        return split(value, decided) if len(operands) > 1 else value
+
+    def _chain(
+        self, left: Value, signs: Sequence[ast.cmpop], operands: Sequence[ast.expr], variables: Variables
+    ) -> Term:
+        right = self.value(operands[0], variables)
+        holds = compared(signs[0], left, right)
+        if len(signs) == 1:
+            return holds
+        return branch(holds, lambda: self._chain(right, signs[1:], operands[1:], variables), lambda: False)
+
+
+def bound_of(value: Value) -> Term | None:
+    return None if value is None else number(value)
+
+
+def fields_of_table(value: Value) -> dict[Any, Value]:
+    if not (isinstance(value, Record) and value.cls is dict):
+        raise UnsupportedError("** with something other than a dict")
+    return value.fields

@@ -1,0 +1,240 @@
+"""The variables of a loop over any number of items, without a written invariant.
+
+The body is executed once, for any round. In that round, a variable that the loop assigns is UNASSIGNED at first, and
+reading it then is unsupported. A variable that the loop only extends starts empty. So no round depends on an earlier
+one, and the result of all rounds can be stated directly: the last assigned value, or all additions together. The one
+exception is a number that is computed from its own last value: see `RunningNumber`.
+
+Changing a list or a set in place is modelled as an assignment. That is right only if it has no alias: `is_unshared`.
+"""
+
+import ast
+from dataclasses import replace
+from functools import cache
+from typing import Any, NamedTuple
+
+from raftproof.interpreter.operators import computed
+from raftproof.interpreter.path import Choice, UnsupportedError, for_all, path
+from raftproof.interpreter.sequences import backwards, exists, first, total
+from raftproof.interpreter.source import Function, binds, bound_names, inside
+from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, substitute
+from raftproof.interpreter.values import (
+    ASCENDING,
+    UNASSIGNED,
+    UNORDERED,
+    Items,
+    Part,
+    Set,
+    Union,
+    Value,
+    cases,
+    kind,
+    kind_name,
+    set_of,
+    split,
+)
+
+MUTATORS = {"append": list, "extend": list, "add": set, "update": set}
+"""The methods that change an object, with its class."""
+
+COUNTING_STEPS = {(ast.Lt, ast.Add): 1, (ast.LtE, ast.Add): 1, (ast.Gt, ast.Sub): -1, (ast.GtE, ast.Sub): -1}
+
+
+def extended_variable(statement: ast.AST) -> ast.Name | None:
+    """Return the variable to which a statement adds something."""
+    match statement:
+        case ast.AugAssign(target=ast.Name() as variable, op=ast.Add() | ast.BitOr()):
+            return variable
+        case ast.Expr(ast.Call(ast.Attribute(ast.Name() as variable, method))) if method in MUTATORS:
+            return variable
+    return None
+
+
+def uses(node: ast.AST, name: str) -> list[ast.Name]:
+    return [each for each in inside(node, ast.Name) if each.id == name]
+
+
+@cache
+def accumulators(loop: ast.For) -> list[str]:
+    """Return the variables that a loop only adds to."""
+    extended = list(filter(None, map(extended_variable, inside(loop, ast.stmt))))
+    captured = {each.name for each in inside(loop, ast.MatchAs, ast.FunctionDef)}
+    names = dict.fromkeys(variable.id for variable in extended)
+    return [name for name in names if name not in captured and all(use in extended for use in uses(loop, name))]
+
+
+@cache
+def is_unshared(function: Function, name: str) -> bool:
+    """Return whether a function creates a list or a set, changes it, and only then uses or returns it."""
+    changes = [each for each in inside(function, ast.stmt) if extended_variable(each) in uses(function, name)]
+    loops = [loop for loop in inside(function, ast.For, ast.While) if set(changes) & set(inside(loop, ast.stmt))]
+    last_line = max((each.end_lineno or 0 for each in (*changes, *loops)), default=0)
+    created: list[ast.expr] = []
+    for each in inside(function, ast.Assign, ast.AnnAssign):
+        targets = each.targets if isinstance(each, ast.Assign) else [each.target]
+        if len(targets) == 1 and is_new_object(each.value):
+            created += targets
+    returned = [use for each in inside(function, ast.Return) for use in uses(each, name)]
+    nested = [use for each in inside(function, ast.FunctionDef) if each is not function for use in uses(each, name)]
+    allowed = {*created, *returned, *map(extended_variable, changes)} - set(nested)
+    others = [use for use in uses(function, name) if use not in allowed]
+    is_bound_otherwise = name in [each.arg for each in inside(function, ast.arg)] + [
+        each.name for each in inside(function, ast.MatchAs)
+    ]
+    is_created = any(use in created for use in uses(function, name))
+    return is_created and not is_bound_otherwise and all(use.lineno > last_line for use in others)
+
+
+def is_new_object(node: ast.AST | None) -> bool:
+    match node:
+        case ast.List() | ast.ListComp() | ast.Set() | ast.SetComp() | ast.Call(ast.Name("list" | "set")):
+            return True
+    return False
+
+
+def emptied(value: Value) -> Value:
+    """Return the value with which an accumulator starts a round."""
+    if isinstance(value, Items):
+        return Items([], value.cls)
+    if isinstance(value, Set):
+        return set_of(lambda _: False, value.cls)
+    if kind(value) is not int:
+        raise UnsupportedError(f"a loop that adds to {kind_name(value)}")
+    return 0
+
+
+def accumulated(start: Value, rounds: Part) -> Value:
+    """Return an accumulator after some rounds. Each item of `rounds` is what one round has added."""
+    added = rounds.item
+    if kind(added) != kind(start):
+        raise UnsupportedError("a loop that changes the type of a variable")
+    if isinstance(start, Set):
+        members = set_of(lambda member: exists(Items([rounds]), lambda each: each.has(member)))
+        return computed(ast.BitOr(), start, members)
+    if not isinstance(start, Items):
+        return start + total(rounds)
+    if len(added.parts) > 1 or not all(part.is_single for part in added.parts):
+        raise UnsupportedError("a loop that appends several items in one round")
+    parts = [replace(rounds, item=part.item, keep=all_of(rounds.keep, part.keep)) for part in added.parts]
+    return Items(start.parts + parts, start.cls)
+
+
+def last_assigned(start: Value, rounds: Part) -> Value:
+    """Return a variable after some rounds. Each item of `rounds` is its value after one round."""
+    if rounds.order == UNORDERED:
+        raise UnsupportedError("a result that depends on the order of a set")
+    assigned = [case for case in cases(rounds.item) if case.value is not UNASSIGNED]
+    if not assigned:
+        return start
+    item = Union(assigned) if len(assigned) > 1 else assigned[0].value
+    keep = all_of(rounds.keep, any_of(*(case.condition for case in assigned)))
+    return first(backwards([replace(rounds, item=item, keep=keep)]), lambda: start)
+
+
+def running_names(loop: ast.For, variables: dict[Any, Value]) -> list[str]:
+    """Return the numbers that a loop computes from their own last value, other than its accumulators."""
+    names = [name.id for each in inside(loop, ast.AugAssign) for name in inside(each.target, ast.Name)]
+    for each in inside(loop, ast.Assign):
+        names += [name.id for name in each.targets if isinstance(name, ast.Name) and uses(each.value, name.id)]
+    excluded = {*accumulators(loop), *bound_names(loop.target)}
+    return [name for name in dict.fromkeys(names) if name not in excluded and kind(variables.get(name)) is int]
+
+
+class RunningNumber:
+    """A number that each round computes from the round before. A proof must succeed whatever its values are."""
+
+    def __init__(self, part: Part, start: Term) -> None:
+        if not Items([part]).is_dense:
+            raise UnsupportedError("a running number in a loop over a set or a filtered sequence")
+        self._start = start
+        self._step = part.order
+        self._first = part.low if part.order == ASCENDING else part.high - 1
+        self._end = part.high if part.order == ASCENDING else part.low - 1
+        with path.bound() as self._x:
+            self._value = path.unknown("running")
+
+    def before_round(self, x: Term) -> Term:
+        return substitute(self._value, self._x, x)
+
+    def after_rounds(self, rounds: Part, stop: Choice) -> Term:
+        """Return the number before the round `stop`, or after the last. Each item of `rounds` is one round's result."""
+        if kind(rounds.item) is not int:
+            raise UnsupportedError("a loop that changes the type of a variable")
+        follows = for_all(lambda x: implies(rounds.has(x), self.before_round(x + self._step) == rounds.at(x)))
+        path.describe_for_examples(all_of(self.before_round(self._first) == self._start, follows))
+        return self.before_round(if_else(stop.is_found, stop.value, self._end))
+
+
+def assigned_value(name: str, value: Value) -> Value:
+    """Return the value of a variable that is read."""
+
+    def checked(each: Value) -> Value:
+        if each is UNASSIGNED:
+            raise UnsupportedError(f"a variable that may have no value, or that of an earlier round ({name})")
+        return each
+
+    return split(value, checked) if any(case.value is UNASSIGNED for case in cases(value)) else value
+
+
+@cache
+def assigned_names(loop: ast.For) -> frozenset[str]:
+    """Return the variables that a loop assigns or changes, without those of its comprehensions and lambdas."""
+    changed = {variable.id for variable in filter(None, map(extended_variable, inside(loop, ast.stmt)))}
+    local = [name for each in inside(loop, ast.comprehension) for name in inside(each.target, ast.Name)]
+    stored = {each.id for each in inside(loop, ast.Name) if isinstance(each.ctx, ast.Store) and each not in local}
+    named = {each.name for each in inside(loop, ast.FunctionDef, ast.MatchAs) if each.name}
+    return frozenset(changed | stored | named)
+
+
+@cache
+def names_read_outside(function: Function, loop: ast.For) -> frozenset[str]:
+    """Return the variables that a function may read after a round of a loop."""
+    within = {name for statement in loop.body for name in inside(statement, ast.Name)}
+    own = {name for each in inside(function, ast.GeneratorExp, ast.ListComp, ast.SetComp) for name in own_names(each)}
+    names = [each for each in inside(function, ast.Name) if each not in within and each not in own]
+    extended = {each.target for each in inside(function, ast.AugAssign)}
+    return frozenset(each.id for each in names if isinstance(each.ctx, ast.Load) or each in extended)
+
+
+def own_names(node: ast.GeneratorExp | ast.ListComp | ast.SetComp) -> list[ast.Name]:
+    """Return the uses of a comprehension's own variables."""
+    targets = {name.id for name in inside(node.generators[0].target, ast.Name)}
+    return [name for name in inside(node, ast.Name) if name.id in targets]
+
+
+class Counting(NamedTuple):
+    """`while counter < end and test: body; counter += 1` as a `for` loop, whose body begins with the test.
+
+    `step` is -1 for the same loop with > and -=. `reaches_end` is true for <= and >=.
+    """
+
+    loop: ast.For
+    counter: str
+    end: ast.expr
+    step: int
+    reaches_end: bool
+
+
+@cache
+def counting(loop: ast.While) -> Counting:
+    """Return a `while` loop as one that counts. Raises UnsupportedError for all others, which may never end."""
+    is_conjunction = isinstance(loop.test, ast.BoolOp) and isinstance(loop.test.op, ast.And)
+    bound, *tests = loop.test.values if is_conjunction else [loop.test]  # type: ignore[attr-defined]
+    *body, last = loop.body
+    match bound, last:
+        case ast.Compare(ast.Name(counter), [sign], [end]), ast.AugAssign(ast.Name(name) as target, direction, amount):
+            step = COUNTING_STEPS.get((type(sign), type(direction)))
+            exits = [ast.If(test, [], [ast.Break(lineno=loop.lineno)], lineno=loop.lineno) for test in tests]
+            rounds = ast.For(target, end, [*exits, *body], [], lineno=loop.lineno)
+            is_end_fixed = assigned_names(rounds).isdisjoint(each.id for each in inside(end, ast.Name))
+            is_regular = not inside(loop, ast.Continue) and not binds([*tests, *body], counter)
+            if (
+                step
+                and name == counter
+                and ast.unparse(amount) == "1"
+                and is_end_fixed
+                and is_regular
+                and not loop.orelse
+            ):
+                return Counting(rounds, counter, end, step, isinstance(sign, ast.LtE | ast.GtE))
+    raise UnsupportedError("a `while` loop that does not count up or down to a fixed end")

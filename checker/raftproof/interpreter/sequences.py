@@ -1,0 +1,276 @@
+"""Operations on sequences and sets of any size: searches, sizes, sums, indexes and slices."""
+
+from collections.abc import Callable
+from dataclasses import replace
+from enum import Enum
+
+import z3
+
+from raftproof.interpreter.path import Choice, Definition, UnsupportedError, choose, for_all, path
+from raftproof.interpreter.terms import (
+    CARDINALITY,
+    FINITE_SET,
+    HAS,
+    INT,
+    Term,
+    all_of,
+    any_of,
+    if_else,
+    implies,
+    is_same,
+    negation,
+    occurs,
+    simplified,
+    substitute,
+)
+from raftproof.interpreter.values import (
+    ASCENDING,
+    UNORDERED,
+    Bytes,
+    Items,
+    Part,
+    Record,
+    Set,
+    Union,
+    Value,
+    as_range,
+    branch,
+    kind,
+    kind_name,
+    mapped,
+    number,
+    parts_of,
+    set_of,
+    split,
+)
+
+MAX_SUMMED_ITEMS = 8
+"""Examples know the value of a sum with at most so many items."""
+
+
+def truth(value: Value) -> Term:
+    """Return `bool(value)`."""
+    if kind(value) is bool:
+        return value
+    match value:
+        case Union():
+            return any_of(*(all_of(condition, truth(each)) for condition, each in value.cases))
+        case int() | z3.ExprRef():
+            return value != 0
+        case Bytes():
+            return value.size > 0
+        case Items() | Set() if value.cls in (tuple, list, range, set, frozenset):
+            return length(value) > 0 if isinstance(value, Items) and value.is_dense else exists(value, lambda _: True)
+        case Record():
+            return bool(value.fields) or not issubclass(value.cls, tuple | dict)
+        case None | str() | Enum():
+            return bool(value)
+    raise UnsupportedError(f"the truth of {kind_name(value)}")
+
+
+def lesser(a: Term, b: Term) -> Term:
+    if path.knows(a <= b):
+        return a
+    return b if path.knows(b <= a) else if_else(a <= b, a, b)
+
+
+def greater(a: Term, b: Term) -> Term:
+    if path.knows(a >= b):
+        return a
+    return b if path.knows(b >= a) else if_else(a >= b, a, b)
+
+
+# Searches
+
+
+def exists(value: Value, test: Callable[[Value], Term]) -> Term:
+    """Return `any(test(item) for item in value)`."""
+    parts = mapped(value, lambda item: (test(item), None))
+    return any_of(*(part.keep if part.is_single else choose(part.x, part.has(part.x)).is_found for part in parts))
+
+
+def best(part: Part, key: Term) -> Choice:
+    """Return the item with the greatest key, a term in `part.x`."""
+    if part.is_single:
+        return Choice(part.keep, part.item)
+    is_found, x = choose(part.x, part.has(part.x), key)
+    return Choice(is_found, part.at(x))
+
+
+def first_position(part: Part) -> Choice:
+    """Return the x of the first item. For a set, it is any x: the proof must then succeed for every order."""
+    if part.order == UNORDERED:
+        return choose(part.x, part.has(part.x), is_new=True)
+    return choose(part.x, part.has(part.x), -part.x if part.order == ASCENDING else part.x)
+
+
+def first(parts: list[Part], otherwise: Callable[[], Value]) -> Value:
+    """Return the first item; `otherwise()` if there is none."""
+    if not parts:
+        return otherwise()
+    part = parts[0]
+    is_found, x = Choice(part.keep, None) if part.is_single else first_position(part)
+    return branch(is_found, lambda: part.item if part.is_single else part.at(x), lambda: first(parts[1:], otherwise))
+
+
+def backwards(parts: list[Part]) -> list[Part]:
+    return [replace(part, order=-part.order) for part in reversed(parts)]
+
+
+def before(part: Part, stop: Choice) -> Part:
+    """Return the items before the position `stop`; all items if it is not found."""
+    if stop.is_found is False:
+        return part
+    if part.order == UNORDERED:
+        raise UnsupportedError("a result that depends on the order of a set")
+    if part.low is None:
+        is_earlier = part.x < stop.value if part.order == ASCENDING else part.x > stop.value
+        return replace(part, keep=all_of(part.keep, implies(stop.is_found, is_earlier)))
+    if part.order == ASCENDING:
+        return replace(part, high=if_else(stop.is_found, stop.value, part.high))
+    return replace(part, low=if_else(stop.is_found, stop.value + 1, part.low))
+
+
+def offset(part: Part) -> Term | None:
+    """Return d if the items are x + d."""
+    if part.is_single or isinstance(part.item, Union) or kind(part.item) is not int:
+        return None
+    difference = simplified(part.item - part.x)
+    return None if occurs(part.x, difference) else difference
+
+
+# Sizes
+
+
+def name_of(members: Set) -> Term:
+    """Return a set as a Z3 term."""
+    if members.name is not None:
+        return members.name
+
+    def meaning(name: Term) -> Definition:
+        return Definition([for_all(lambda x: HAS(name, x) == members.has(x))])
+
+    return path.define("set", FINITE_SET, members.x, [members.body], meaning)
+
+
+def cardinality(members: Set) -> Term:
+    """Return the size of a set. A proof only knows that it is 0 for the empty set alone, and `path.AXIOM`."""
+
+    def meaning(size: Term) -> Definition:
+        return Definition([size >= 0, size == CARDINALITY(name_of(members)), (size > 0) == truth(members)])
+
+    return path.define("size", INT, members.x, [members.body], meaning)
+
+
+def count(part: Part) -> Term:
+    if part.is_single:
+        return if_else(part.keep, 1, 0)
+    return part.high - part.low if part.is_full_range else cardinality(set_of(part.has))
+
+
+def length(value: Value) -> Term:
+    """Return `len(value)`."""
+    match value:
+        case Union():
+            return split(value, length)
+        case Bytes():
+            return value.size
+        case Set():
+            return cardinality(value)
+        case Record() if issubclass(value.cls, tuple | dict):
+            return len(value.fields)
+        case Items() if value.cls in (tuple, list, range):
+            return simplified(sum(map(count, value.parts)))
+        case None:
+            path.raises("TypeError")
+    raise UnsupportedError(f"the length of {kind_name(value)}")
+
+
+def total(part: Part) -> Term:
+    """Return the sum of the items. Unless it counts items, a proof must succeed whatever the sum is."""
+    if not isinstance(part.item, Union) and kind(part.item) is bool:
+        return count(replace(part, keep=all_of(part.keep, part.item)))
+    item = number(part.item)
+    if part.is_single:
+        return if_else(part.keep, item, 0)
+    if isinstance(item, int):
+        return item * count(part)
+    if part.low is None:
+        raise UnsupportedError("a sum over a set, other than a count")
+
+    def meaning(result: Term) -> Definition:
+        positions = [part.low + step for step in range(MAX_SUMMED_ITEMS)]
+        written_out = sum(if_else(part.has(x), substitute(item, part.x, x), 0) for x in positions)
+        return Definition([], [implies(part.high - part.low <= MAX_SUMMED_ITEMS, result == written_out)])
+
+    return path.define("sum", INT, part.x, (item, part.keep, part.low, part.high), meaning)
+
+
+# Indexes and slices
+
+
+def as_sequence(value: Value) -> Items:
+    """Return a tuple, a named tuple, a list or a range as Items."""
+    if isinstance(value, Record) and issubclass(value.cls, tuple):
+        return Items(parts_of(value))
+    if value is None:
+        path.raises("TypeError")
+    if not isinstance(value, Items) or value.cls not in (tuple, list, range):
+        raise UnsupportedError(f"this operation on {kind_name(value)}")
+    return value
+
+
+def item_at(items: Items, index: Term) -> Value:
+    """Return `items[index]`."""
+    index = simplified(index)
+    if not items.sorted_order and (is_same(index, 0) or is_same(index, -1)) and not items.is_dense:
+        if any(part.order == UNORDERED for part in items.parts):
+            raise UnsupportedError("a result that depends on the order of a set")
+        return first(backwards(items.parts) if index else items.parts, lambda: path.raises("IndexError"))
+    size = length(items)
+    if not items.parts or not path.knows(all_of(index >= 0, index < size)):
+        path.raises_unless(bool(items.parts) and all_of(index >= -size, index < size), "IndexError")
+        index = simplified(if_else(path.settled(index < 0), index + size, index))
+    if items.sorted_order:
+        return ranked(items.parts[0], size - 1 - index if items.sorted_order == ASCENDING else index)
+    if items.is_explicit and isinstance(index, int):
+        return items.parts[index].item
+    last = items.parts[-1]
+    if last.is_single and last.keep is True and simplified(index == size - 1) is True:
+        return last.item
+    whole = as_range(items)
+    return whole.at(whole.low + index)
+
+
+def ranked(part: Part, rank: Term) -> Term:
+    """Return `sorted(part, reverse=True)[rank]`: more than `rank` items are at least as great, and no more greater."""
+
+    def meaning(chosen: Term) -> Definition:
+        value = part.at(chosen)
+        at_least = cardinality(set_of(lambda x: all_of(part.has(x), part.at(x) >= value)))
+        above = cardinality(set_of(lambda x: all_of(part.has(x), part.at(x) > value)))
+        is_rank = all_of(rank >= 0, rank < count(part))
+        return Definition([implies(is_rank, all_of(part.has(chosen), at_least > rank, above <= rank))])
+
+    return part.at(path.define("ranked", INT, part.x, (part.has(part.x), part.item, rank), meaning))
+
+
+def sliced(items: Items, start: Term | None, stop: Term | None) -> Items:
+    """Return `items[start:stop]`."""
+    if not items.parts:
+        return items
+    if items.is_explicit and not z3.is_expr(start) and not z3.is_expr(stop):
+        return Items(items.parts[start:stop], items.cls)
+    whole = as_range(items)
+
+    def position(index: Term) -> Term:
+        from_start = lesser(simplified(whole.low + index), whole.high)
+        if path.knows(index >= 0):
+            return from_start
+        return if_else(negation(index < 0), from_start, greater(whole.high + index, whole.low))
+
+    low = whole.low if start is None else position(start)
+    high = whole.high if stop is None else position(stop)
+    if start is not None and stop is not None:
+        high = greater(high, low)
+    return Items([replace(whole, low=low, high=high)], items.cls)

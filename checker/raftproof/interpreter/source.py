@@ -1,0 +1,175 @@
+"""Checks that a function does what its source code says, and that a class has no hidden behaviour.
+
+The interpreter reads the objects that CPython would call. These checks refuse every way in which such an object could
+differ from its text: an edited file, a decorator, a patch, a changed global, or a special method such as `__eq__`.
+"""
+
+import ast
+import enum
+import tokenize
+from collections.abc import Iterable, Iterator, Mapping
+from functools import cache
+from types import CodeType, FunctionType, ModuleType
+from typing import Any, NamedTuple
+
+import msgspec
+
+from raftproof.interpreter.path import Place, UnsupportedError, path
+
+Function = ast.FunctionDef | ast.Lambda
+
+METACLASSES = (type, enum.EnumType, type(msgspec.Struct))
+BUILT_IN_BASES = (object, tuple, enum.Enum, *msgspec.Struct.__mro__)
+HARMLESS_SPECIAL_METHODS = {"__dict__", "__weakref__", "__repr__", "__str__", "__getnewargs__", "__replace__"}
+HARMLESS_SPECIAL_METHODS |= {"__annotate__", "__annotate_func__", "__msgspec_cached_hash__"}
+
+REFUSED_STATEMENTS = {
+    ast.Global: "global",
+    ast.Nonlocal: "nonlocal",
+    ast.Import: "import",
+    ast.ImportFrom: "import",
+    ast.ClassDef: "class",
+    ast.Delete: "del",
+    ast.Try: "try",
+    ast.TryStar: "try",
+    ast.With: "with",
+    ast.AsyncFunctionDef: "async def",
+}
+"""They change which names are local, even where they are never executed."""
+
+
+class SourceFile(NamedTuple):
+    """The syntax tree of a file, and the code objects that it compiles to."""
+
+    tree: ast.Module
+    codes: list[CodeType]
+
+
+@cache
+def inside(node: ast.AST, *kinds: type) -> list[Any]:
+    """Return the nodes of some kinds in a tree, its root included."""
+    return [each for each in ast.walk(node) if isinstance(each, kinds)]
+
+
+@cache
+def source_file(name: str) -> SourceFile:
+    try:
+        with tokenize.open(name) as file:
+            text = file.read()
+        codes = [compile(text, name, "exec", dont_inherit=True)]
+    except (OSError, SyntaxError, ValueError) as error:
+        raise UnsupportedError(f"code without a readable source file ({name})") from error
+    for code in codes:  # grows meanwhile
+        codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
+    return SourceFile(ast.parse(text), codes)
+
+
+def definition_of(function: FunctionType) -> ast.FunctionDef:
+    """Return the `def` statement of a function. Raises UnsupportedError."""
+    code = function.__code__
+    if set(code.co_freevars) - {"__class__"} or vars(function).keys() - {"__override__", "__final__"}:
+        raise UnsupportedError(f"a decorator or a closure ({function.__qualname__})")
+    return definition_in(code.co_filename, code)
+
+
+@cache
+def definition_in(file: str, code: CodeType) -> ast.FunctionDef:
+    source = source_file(file)
+    if code not in source.codes:
+        raise UnsupportedError(f"a function that differs from its source file ({code.co_qualname} in {file})")
+    for node in inside(source.tree, ast.FunctionDef):
+        first_line = min(each.lineno for each in (node, *node.decorator_list))
+        if (node.name, first_line) == (code.co_name, code.co_firstlineno):
+            for refused in inside(node, *REFUSED_STATEMENTS):
+                path.place = Place(file, refused.lineno, code.co_qualname)
+                raise UnsupportedError(f"the statement `{REFUSED_STATEMENTS[type(refused)]}`")
+            if any(getattr(each, "type_params", None) for each in inside(node, ast.FunctionDef)):
+                raise UnsupportedError(f"type parameters ({code.co_qualname})")
+            for name in names_in(node):
+                if name.startswith("__") and not name.endswith("__"):
+                    raise UnsupportedError(f"a private name, which Python renames ({name})")
+            return node  # type: ignore[no-any-return]
+    raise UnsupportedError(f"a lambda or a coroutine outside a function ({code.co_qualname})")
+
+
+def names_in(node: ast.AST) -> Iterator[str]:
+    for each in ast.walk(node):
+        yield from (name for field in ("id", "attr", "arg", "name") if isinstance(name := getattr(each, field, 0), str))
+
+
+@cache
+def bound_names(node: ast.AST) -> frozenset[str]:
+    """Return the names that get a value anywhere within a node."""
+    stored = [each.id for each in inside(node, ast.Name) if isinstance(each.ctx, ast.Store)]
+    named = [each.name for each in inside(node, ast.FunctionDef, ast.MatchAs, ast.MatchStar) if each is not node]
+    rests = [each.rest for each in inside(node, ast.MatchMapping)]
+    return frozenset(filter(None, [*stored, *named, *rests, *(each.arg for each in inside(node, ast.arg))]))
+
+
+def binds(nodes: Iterable[ast.AST], name: str) -> bool:
+    """Return whether some statements or expressions give a value to a name."""
+    return any(name in bound_names(node) or getattr(node, "name", None) == name for node in nodes)
+
+
+def global_value(names: Mapping[str, Any], name: str) -> Any:
+    """Return a global variable of a module, unless a function of the module assigns it."""
+    file = names.get("__file__") or ""
+    if file.endswith(".py") and any(name in each.names for each in inside(source_file(file).tree, ast.Global)):
+        raise UnsupportedError(f"a global variable that changes ({name})")
+    if name not in names:
+        raise UnsupportedError(f"an unknown name ({name})")
+    return names[name]
+
+
+def is_constant(value: object) -> bool:
+    """Return whether a value is a class, a function or another object that stands for itself."""
+    if isinstance(value, enum.Enum):
+        require_plain(type(value))
+        return True
+    kinds = (str, type(None), type(...), type(int | str), FunctionType, type(len), ModuleType, *METACLASSES)
+    return type(value) in kinds
+
+
+def require_plain(cls: type) -> None:
+    """Raise UnsupportedError unless Python's own rules decide how instances are made, read and compared."""
+    if cls in path.plain_classes:
+        return
+    if type(cls) not in METACLASSES:
+        raise UnsupportedError(f"a class with a metaclass ({cls.__name__})")
+    if issubclass(cls, msgspec.Struct) and not (cls.__struct_config__.frozen and cls.__struct_config__.eq):
+        raise UnsupportedError(f"a Struct that is not frozen, or not compared by its fields ({cls.__name__})")
+    for base in cls.__mro__:
+        for name, member in () if base in BUILT_IN_BASES else vars(base).items():
+            is_special = name.startswith("__") and name.endswith("__") and name not in HARMLESS_SPECIAL_METHODS
+            acts = callable(member) or hasattr(member, "__get__") or name == "__signature__"
+            if is_special and (acts or is_refusal(name, member)) and not is_generated(base, name, member):
+                raise UnsupportedError(f"a class with its own {name} ({base.__name__})")
+    path.plain_classes.add(cls)
+
+
+def is_refusal(name: str, member: object) -> bool:
+    """Return whether a class turns an operation off, as `__eq__ = None` does."""
+    return member is None and name not in ("__doc__", "__annotations_cache__")
+
+
+def is_generated(cls: type, name: str, member: Any) -> bool:
+    """Return whether a special method is one that the interpreter models."""
+    if name == "__init__":
+        return not issubclass(cls, tuple | enum.Enum | msgspec.Struct)
+    if name == "__new__" and issubclass(cls, enum.Enum):
+        return member is enum.Enum.__new__
+    if name == "__new__" and issubclass(cls, tuple):
+        return getattr(member.__func__, "__module__", None) == f"namedtuple_{cls.__name__}"
+    return False
+
+
+def class_member(classes: tuple[type, ...], name: str) -> Any:
+    """Return the first attribute of a name that some classes have. Raises KeyError if there is none."""
+    for cls in classes:
+        if name in vars(cls):
+            member = vars(cls)[name]
+            function = member.fget if type(member) is property else getattr(member, "__func__", member)
+            if type(function) is FunctionType and not function.__code__.co_qualname.endswith(f"{cls.__name__}.{name}"):
+                raise UnsupportedError(f"a patched or decorated method ({cls.__name__}.{name})")
+            return member
+    raise KeyError(name)

@@ -1,0 +1,324 @@
+"""Executes statements. Each passes its new variables to a continuation, so that `return` and `break` need no flag.
+
+An exception becomes the goal that its line is never reached.
+"""
+
+import ast
+import inspect
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from types import GeneratorType
+from typing import NamedTuple
+
+from raftproof.interpreter import loops
+from raftproof.interpreter.expressions import Evaluator, Variables, captured_names, eager, is_lazy
+from raftproof.interpreter.library import is_instance, range_of
+from raftproof.interpreter.operators import as_set, computed, equal, identical, integer
+from raftproof.interpreter.path import Choice, Place, UnsupportedError, path
+from raftproof.interpreter.sequences import before, first_position, greater, lesser
+from raftproof.interpreter.source import bound_names, definition_of, inside
+from raftproof.interpreter.terms import Term, all_of, any_of
+from raftproof.interpreter.values import (
+    UNASSIGNED,
+    Items,
+    Part,
+    Value,
+    branch,
+    cases,
+    explicit,
+    kind,
+    mapped,
+    number,
+    parts_of,
+)
+
+YIELDED = "<yielded>"
+EXITS = "<exits>"
+
+Continuation = Callable[[Variables], Value]
+
+
+class Next(NamedTuple):
+    """The continuations of a statement: after its end, and after `return`, `break` and `continue`."""
+
+    at_end: Continuation
+    at_return: Callable[[ast.expr | None, Variables], Value]
+    at_break: Continuation
+    at_continue: Continuation
+
+
+def unchanged(variables: Variables) -> Variables:
+    return variables
+
+
+class Frame(Evaluator):
+    """Executes the body of one call."""
+
+    def run(self, variables: Variables) -> Value:
+        """Return the result of the call."""
+        if isinstance(self.node, ast.Lambda):
+            return self.value(self.node.body, variables)
+        if not (inspect.isgeneratorfunction(self.function) and self.node is definition_of(self.function)):
+            return self.body(variables, lambda value, _: value)
+        yielded = self.body({**variables, YIELDED: Items([])}, lambda _, last: last[YIELDED])
+        return Items(yielded.parts, GeneratorType)
+
+    def body(self, variables: Variables, result: Callable[[Value, Variables], Value]) -> Value:
+        """Return `result` of the returned value and the last variables."""
+
+        def at_return(node: ast.expr | None, last: Variables) -> Value:
+            return result(node and self.value(node, last), last)
+
+        assert isinstance(self.node, ast.FunctionDef)
+        return self.block(
+            self.node.body, variables, Next(lambda last: result(None, last), at_return, unchanged, unchanged)
+        )
+
+    def block(self, statements: Sequence[ast.stmt], variables: Variables, then: Next) -> Value:
+        for position, node in enumerate(statements):
+            self.arrive_at(node)
+            if inside(node, ast.Return, ast.Break, ast.Continue):
+                rest = statements[position + 1 :]
+                return self.statement(node, variables, then._replace(at_end=lambda new: self.block(rest, new, then)))  # noqa: B023
+            variables = self.statement(node, variables, then._replace(at_end=unchanged))
+        return then.at_end(variables)
+
+    def arrive_at(self, node: ast.stmt) -> None:
+        code = self.function.__code__
+        path.arrive_at(Place(code.co_filename, node.lineno, code.co_qualname))
+
+    def statement(self, node: ast.stmt, variables: Variables, then: Next) -> Value:
+        match node:
+            case ast.Return(value):
+                return then.at_return(value, variables)
+            case ast.Break():
+                return then.at_break(variables)
+            case ast.Continue():
+                return then.at_continue(variables)
+            case ast.Raise(error):
+                path.raises(ast.unparse(getattr(error, "func", error or node)))
+            case ast.If(test, body, otherwise):
+                variables = self.with_walrus(test, variables)
+                holds = self.test(test, variables)
+                return branch(
+                    holds,
+                    lambda: self.block(body, variables, then),
+                    lambda: self.block(otherwise, variables, then),
+                    self.forks,
+                )
+            case ast.Match(subject, options):
+                return self.match(self.stored(subject, variables), options, variables, then)
+            case ast.For():
+                parts = parts_of(self.stored(node.iter, variables))
+                return self.loop(node, parts, variables, then, lambda new: self.block(node.orelse, new, then))
+            case ast.While():
+                return self.count(loops.counting(node), variables, then)
+        return then.at_end(self.simple_statement(node, variables))
+
+    def simple_statement(self, node: ast.stmt, variables: Variables) -> Variables:  # noqa: C901 - one case for each
+        match node:
+            case ast.Pass() | ast.Expr(ast.Constant()) | ast.AnnAssign(ast.Name(), value=None):
+                return variables
+            case ast.Assign([target], value) | ast.AnnAssign(ast.Name() as target, value=ast.expr() as value):
+                return self.assign(target, self.stored(value, variables), variables)
+            case ast.AugAssign(ast.Name(name) as target, sign, value):
+                old = self.load(name, variables)
+                if any(getattr(case.value, "cls", None) in (list, set, dict) for case in cases(old)):
+                    self.require_unshared(node, name)
+                return self.assign(target, computed(sign, old, eager(self.value(value, variables))), variables)
+            case ast.Expr(ast.Call(ast.Attribute(ast.Name(name), method), [value], [])) if method in loops.MUTATORS:
+                return self.mutate(node, name, method, eager(self.value(value, variables)), variables)
+            case ast.Expr(ast.Yield(value)):
+                new = [Part(eager(value and self.value(value, variables)))]
+                return {**variables, YIELDED: Items(variables[YIELDED].parts + new)}
+            case ast.Expr(ast.YieldFrom(value)):
+                new = eager(Items(parts_of(self.value(value, variables)))).parts
+                return {**variables, YIELDED: Items(variables[YIELDED].parts + new)}
+            case ast.Expr(value):
+                self.value(value, variables)
+                return variables
+            case ast.Assert(test):
+                path.raises_unless(self.test(test, variables), "AssertionError")
+                return variables
+            case ast.FunctionDef(name, decorator_list=[]):
+                for annotation in filter(
+                    None, [node.returns, *(each.annotation for each in inside(node.args, ast.arg))]
+                ):
+                    self.value(annotation, variables)  # CPython evaluates them
+                self.pinned |= captured_names(node)
+                return self.assign(ast.Name(name, ast.Store()), self.closure(node, variables), variables)
+        raise UnsupportedError(f"`{ast.unparse(node).splitlines()[0]}`")
+
+    # Assignments
+
+    def stored(self, node: ast.expr, variables: Variables) -> Value:
+        """Return the value of an expression that is still used after its statement has begun."""
+        value = self.value(node, variables)
+        if captured_names(node) and is_lazy(value):
+            self.pinned |= captured_names(node)
+        return value
+
+    def assign(self, target: ast.expr, value: Value, variables: Variables) -> Variables:
+        self.require_unpinned(bound_names(target), variables)
+        return self.bind(target, value, variables)
+
+    def require_unpinned(self, names: frozenset[str], variables: Variables) -> None:
+        for name in sorted(self.pinned & names & variables.keys()):
+            raise UnsupportedError(f"an assignment to a variable that a lambda or a generator reads ({name})")
+
+    def with_walrus(self, test: ast.expr, variables: Variables) -> Variables:
+        """Return the variables after the `:=` with which a condition begins, if it does."""
+        match test:
+            case ast.NamedExpr(target, node):
+                value = eager(self.value(node, variables))
+                return {**self.assign(target, value, variables), test: value}
+            case ast.Compare(left=start) | ast.BoolOp(values=[start, *_]) | ast.UnaryOp(operand=start):
+                return self.with_walrus(start, variables)
+        return variables
+
+    def mutate(self, node: ast.stmt, name: str, method: str, argument: Value, variables: Variables) -> Variables:
+        old = self.load(name, variables)
+        if kind(old) is not loops.MUTATORS[method]:
+            raise UnsupportedError(f"`{ast.unparse(node)}`")
+        self.require_unshared(node, name)
+        new = explicit([argument]) if method in ("append", "add") else argument
+        if kind(old) is set:
+            return {**variables, name: computed(ast.BitOr(), old, as_set(new))}
+        return {**variables, name: Items(old.parts + parts_of(new), list)}
+
+    def require_unshared(self, node: ast.stmt, name: str) -> None:
+        has_constructors = self.load("list", {}) is list and self.load("set", {}) is set
+        if not (loops.extended_variable(node) and has_constructors and loops.is_unshared(self.node, name)):
+            raise UnsupportedError(f"a change of an object that may have an alias ({name})")
+
+    # Patterns
+
+    def match(self, subject: Value, options: Sequence[ast.match_case], variables: Variables, then: Next) -> Value:
+        if not options:
+            return then.at_end(variables)
+        option = options[0]
+        captures: Variables = {}
+        fits = self.fits(option.pattern, subject, variables, captures)
+
+        def with_captures() -> Value:
+            self.require_unpinned(frozenset(captures), variables)
+            inner = variables | captures
+            holds = self.test(option.guard, inner) if option.guard else True
+            return branch(
+                holds,
+                lambda: self.block(option.body, inner, then),
+                lambda: self.match(subject, options[1:], inner, then),
+                self.forks,
+            )
+
+        return branch(fits, with_captures, lambda: self.match(subject, options[1:], variables, then), self.forks)
+
+    def fits(self, pattern: ast.pattern, subject: Value, variables: Variables, captures: Variables) -> Term:
+        """Return whether a value matches a pattern, and add the names that it then binds to `captures`."""
+        match pattern:
+            case ast.MatchOr(patterns) if not bound_names(pattern):
+                return any_of(*(self.fits(each, subject, variables, captures) for each in patterns))
+            case ast.MatchAs(inner, name):
+                captures |= {name: subject} if name else {}
+                return self.fits(inner, subject, variables, captures) if inner else True
+            case ast.MatchSingleton(constant):
+                return identical(subject, constant)
+            case ast.MatchValue(node):
+                return equal(subject, self.value(node, variables))
+            case ast.MatchSequence(patterns) if kind(subject) is tuple and subject.is_explicit:
+                pairs = zip(patterns, subject.parts, strict=False)
+                if not inside(pattern, ast.MatchStar):
+                    matches = (self.fits(each, part.item, variables, captures) for each, part in pairs)
+                    return len(patterns) == len(subject.parts) and all_of(*matches)
+            case ast.MatchClass():
+                return self.fits_class(pattern, subject, variables, captures)
+        raise UnsupportedError(f"the pattern `{ast.unparse(pattern)}`")
+
+    def fits_class(self, pattern: ast.MatchClass, subject: Value, variables: Variables, captures: Variables) -> Term:
+        cls = self.value(pattern.cls, variables)
+        path.raises_unless(isinstance(cls, type), "TypeError")
+        names = [*getattr(cls, "__match_args__", ())[: len(pattern.patterns)], *pattern.kwd_attrs]
+        patterns = [*pattern.patterns, *pattern.kwd_patterns]
+        if len(set(names)) != len(patterns) or type(getattr(cls, "__match_args__", ())) is not tuple:
+            raise UnsupportedError(f"the pattern `{ast.unparse(pattern)}`")
+
+        def has_fields() -> Term:
+            fields = [self.caller.attribute(subject, name) for name in names]
+            return all_of(*(self.fits(*each, variables, captures) for each in zip(patterns, fields, strict=True)))
+
+        return branch(is_instance(subject, cls), has_fields, lambda: False)
+
+    # Loops
+
+    def count(self, counting: loops.Counting, variables: Variables, then: Next) -> Value:
+        self.value(counting.end, variables)  # CPython evaluates it in every round: it must not use up an iterator
+        start = integer(self.load(counting.counter, variables))
+        stop = number(self.value(counting.end, variables)) + counting.step * counting.reaches_end
+        last = greater(start, stop) if counting.step > 0 else lesser(start, stop)
+        parts = range_of(start, stop, counting.step).parts
+        return self.loop(counting.loop, parts, variables, then, lambda new: then.at_end(new | {counting.counter: last}))
+
+    def loop(self, node: ast.For, parts: list[Part], variables: Variables, then: Next, finish: Continuation) -> Value:
+        """Execute the rounds for some parts; then `finish`, unless one exits."""
+        if not parts:
+            return finish(variables)
+        part = parts[0]
+
+        def rest(new: Variables) -> Value:
+            return self.loop(node, parts[1:], new, then, finish)
+
+        if not part.is_single:
+            return self.any_rounds(node, part, variables, then, rest)
+        if inside(node, ast.Return, ast.Break):
+            within = Next(rest, then.at_return, then.at_end, rest)
+            return branch(part.keep, lambda: self.round(node, part.item, variables, within), lambda: rest(variables))
+        within = then._replace(at_end=unchanged, at_continue=unchanged)
+        return rest(branch(part.keep, lambda: self.round(node, part.item, variables, within), lambda: variables))
+
+    def round(self, node: ast.For, item: Value, variables: Variables, then: Next) -> Value:
+        return self.block(node.body, self.assign(node.target, item, variables), then)
+
+    def any_rounds(self, node: ast.For, part: Part, variables: Variables, then: Next, rest: Continuation) -> Value:
+        """Execute the rounds for a part of any length: all up to the first that exits together, then that one."""
+        collected = [name for name in (*loops.accumulators(node), YIELDED) if name in variables]
+        assigned = loops.assigned_names(node) - set(collected)
+        start = variables | dict.fromkeys(assigned, UNASSIGNED)
+        start |= {name: loops.emptied(variables[name]) for name in collected}
+        self.require_unpinned(assigned, variables)
+        running = {name: loops.RunningNumber(part, variables[name]) for name in loops.running_names(node, variables)}
+        kept = [*collected, *sorted(assigned & (loops.names_read_outside(self.node, node) | running.keys()))]
+
+        def goes_on(last: Variables) -> Variables:
+            return {EXITS: False} | {name: last[name] for name in kept}
+
+        def exits(*_: object) -> Variables:
+            return {EXITS: True} | {name: 0 if name in running else start[name] for name in kept}
+
+        def any_round(item: Value) -> tuple[Term, Variables]:
+            numbers = {name: each.before_round(path.binders[-1]) for name, each in running.items()}
+            return True, self.round(node, item, start | numbers, Next(goes_on, exits, exits, goes_on))
+
+        probed = mapped(Items([part]), any_round)
+        if not probed:
+            return rest(variables)
+        rounds = probed[0]
+        exiting = replace(rounds, keep=all_of(rounds.keep, rounds.item[EXITS]))
+        stop = Choice(False, 0) if exiting.keep is False else first_position(exiting)
+        after = {name: value for name, value in variables.items() if name not in assigned}
+        for name in kept:
+            results = replace(rounds, item=rounds.item[name])
+            if name in running:
+                after[name] = running[name].after_rounds(results, stop)
+            else:
+                combine = loops.accumulated if name in collected else loops.last_assigned
+                after[name] = combine(variables.get(name, UNASSIGNED), before(results, stop))
+
+        def last_round() -> Value:
+            within = Next(never, then.at_return, then.at_end, never)
+            return self.round(node, part.at(stop.value), after, within)
+
+        return branch(stop.is_found, last_round, lambda: rest(after), self.forks)
+
+
+def never(_: Variables) -> Value:
+    raise UnsupportedError("a loop whose last round is not known to exit")

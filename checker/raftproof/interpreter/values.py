@@ -1,0 +1,382 @@
+"""Symbolic Python values, and how the values of two branches become one.
+
+An int or a bool is a `Term`. None, text, classes, functions and members of enums stand for themselves. No value is ever
+changed, except that an iterator remembers that it was used.
+"""
+
+import enum
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import dataclass, replace
+from functools import partial, reduce
+from types import GeneratorType
+from typing import Any, NamedTuple
+
+import z3
+
+from raftproof.interpreter.path import NoValueError, UnsupportedError, path
+from raftproof.interpreter.terms import HAS, Term, all_of, if_else, negation, simplified, substitute
+
+Value = Any
+
+
+class Marker(enum.Enum):
+    """The type of UNASSIGNED."""
+
+    UNASSIGNED = enum.auto()
+
+
+UNASSIGNED = Marker.UNASSIGNED
+"""The value of a variable that a branch has not assigned, or that must not be read."""
+
+
+@dataclass(eq=False)
+class Record:
+    """An instance of a class, or a dict whose keys are constants. Fields can be read as attributes."""
+
+    cls: type
+    fields: dict[Any, Value]
+
+    def __getattr__(self, name: str) -> Value:
+        try:
+            return self.fields[name]
+        except KeyError:
+            raise AttributeError(name) from None
+
+    def but(self, /, **changes: Value) -> "Record":
+        return Record(self.cls, self.fields | changes)
+
+
+class Case(NamedTuple):
+    """An alternative of a Union."""
+
+    condition: Term
+    value: Value
+
+
+@dataclass(eq=False)
+class Union:
+    """A value of one of several kinds. The condition of exactly one case is true."""
+
+    cases: list[Case]
+
+
+@dataclass(eq=False)
+class Bytes:
+    """A byte string: its length and, unless that is 0, its content as one number."""
+
+    size: Term
+    content: Term
+
+
+@dataclass(eq=False)
+class Set:
+    """The finitely many integers x that satisfy `body`. `name` is the set as a Z3 term, if there is one already."""
+
+    x: Term
+    body: Term
+    name: Term = None
+    cls: type = frozenset
+
+    def has(self, number: Term) -> Term:
+        return substitute(self.body, self.x, number)
+
+
+ASCENDING = 1
+DESCENDING = -1
+UNORDERED = 0
+
+
+@dataclass(eq=False)
+class Part:
+    """The items `item for x in range(low, high) if keep`, in some order of x. Always low <= high.
+
+    Without x, it is one item, if `keep`. Without a range, `keep` is true of finitely many x.
+
+    A slice changes only the range. So x keeps its meaning, such as an index in a log, and the solver can match the
+    items of two sequences without arithmetic.
+    """
+
+    item: Value
+    keep: Term = True
+    x: Term = None
+    low: Term = None
+    high: Term = None
+    order: int = ASCENDING
+
+    @property
+    def is_single(self) -> bool:
+        return self.x is None
+
+    @property
+    def is_full_range(self) -> bool:
+        return self.low is not None and self.keep is True
+
+    def at(self, x: Term) -> Value:
+        return substituted(self.item, self.x, simplified(x))
+
+    def has(self, x: Term) -> Term:
+        """Return whether there is an item for x."""
+        is_in_range = True if self.low is None else all_of(self.low <= x, x < self.high)
+        return all_of(is_in_range, substitute(self.keep, self.x, x))
+
+    def only_if(self, condition: Term) -> "Part":
+        if self.is_full_range:
+            return replace(self, high=if_else(condition, self.high, self.low))
+        return replace(self, keep=all_of(condition, self.keep))
+
+
+class Items:
+    """A tuple, a list, a range or an iterator: the items of its parts, one part after the other.
+
+    `sorted_order` is set for a result of `sorted`. Its one part has the items in no order; an index selects by rank.
+    """
+
+    def __init__(self, parts: Sequence[Part], cls: type = tuple, sorted_order: int = UNORDERED) -> None:
+        self.parts = list(parts)
+        self.cls = cls
+        self.sorted_order = sorted_order
+        self.is_used = False
+        self.loop_depth = len(path.binders)
+
+    @property
+    def is_explicit(self) -> bool:
+        """Whether the number of items is a constant."""
+        return all(part.is_single and part.keep is True for part in self.parts)
+
+    @property
+    def is_dense(self) -> bool:
+        """Whether the position of each item can be computed."""
+        return all(part.is_single or (part.is_full_range and part.order != UNORDERED) for part in self.parts)
+
+
+def explicit(items: Iterable[Value], cls: type = tuple) -> Items:
+    return Items([Part(item) for item in items], cls)
+
+
+def ranged(low: Term, high: Term, item: Callable[[Term], Value], keep: Callable[[Term], Term] | None = None) -> Part:
+    """Return the part `item(x) for x in range(low, high) if keep(x)`. Requires low <= high."""
+    with path.bound() as x:
+        return Part(item(x), keep(x) if keep else True, x, simplified(low), simplified(high))
+
+
+def set_of(condition: Callable[[Term], Term], cls: type = frozenset) -> Set:
+    with path.bound() as x:
+        return Set(x, condition(x), None, cls)
+
+
+def set_named(name: Term) -> Set:
+    return replace(set_of(lambda x: HAS(name, x)), name=name)
+
+
+class Constant(NamedTuple):
+    """The kind of a value that cannot be merged with another one."""
+
+    value: Hashable
+
+
+def kind(value: Value) -> Any:
+    """Return the class of a value that is not a Union. Values of one kind can be merged."""
+    if isinstance(value, z3.ExprRef):
+        return bool if isinstance(value, z3.BoolRef) else int
+    if isinstance(value, Record):
+        return (dict, tuple(value.fields)) if value.cls is dict else value.cls
+    if isinstance(value, Items | Set):
+        return value.cls
+    if isinstance(value, Bytes):
+        return bytes
+    return type(value) if type(value) in (bool, int) else Constant(value)
+
+
+def kind_name(value: Value) -> str:
+    found = kind(value)
+    if isinstance(found, Constant):
+        return type(value).__name__
+    return "dict" if isinstance(found, tuple) else str(found.__name__)
+
+
+def cases(value: Value) -> list[Case]:
+    return value.cases if isinstance(value, Union) else [Case(True, value)]
+
+
+def substituted(value: Value, x: Term, number: Term) -> Value:
+    """Return a value with a number in place of a loop variable."""
+
+    def within(inner: Value) -> Value:
+        match inner:
+            case None | z3.ExprRef() | int() | str() | type() | enum.Enum():
+                return substitute(inner, x, number)
+            case Record():
+                return Record(inner.cls, {name: within(field) for name, field in inner.fields.items()})
+            case Union():
+                return Union([Case(within(condition), within(each)) for condition, each in inner.cases])
+            case Bytes():
+                return Bytes(within(inner.size), within(inner.content))
+            case Set():
+                return Set(inner.x, within(inner.body), within(inner.name), inner.cls)
+            case Part():
+                fields = {name: within(getattr(inner, name)) for name in ("item", "keep", "low", "high")}
+                return replace(inner, **fields)
+            case Items() if inner.cls is not GeneratorType:
+                return Items([within(part) for part in inner.parts], inner.cls, inner.sorted_order)
+        raise UnsupportedError(f"a {kind_name(inner)} as an item of a sequence")
+
+    return within(value)
+
+
+def parts_of(value: Value) -> list[Part]:
+    """Return the items that a loop over a value gets."""
+    if isinstance(value, Union):
+        return parts_of(split(value, lambda each: Items(parts_of(each))))
+    if isinstance(value, Set):
+        return [Part(value.x, value.body, value.x, order=UNORDERED)]
+    if isinstance(value, Record) and issubclass(value.cls, tuple | dict):
+        return explicit(value.fields if value.cls is dict else value.fields.values()).parts
+    if value is None or kind(value) in (int, bool):
+        path.raises("TypeError")
+    if not isinstance(value, Items):
+        raise UnsupportedError(f"iteration over {kind_name(value)}")
+    if value.cls is GeneratorType:
+        if value.is_used or value.loop_depth != len(path.binders):
+            raise UnsupportedError("an iterator that is used more than once")
+        value.is_used = True
+    return value.parts
+
+
+def distance(start: Term, end: Term) -> Term:
+    return 0 if path.knows(start == end) else end - start
+
+
+def as_range(value: Value) -> Part:
+    """Return the items of a sequence as one ascending part without a filter."""
+    parts = parts_of(value)
+    if not Items(parts).is_dense:
+        raise UnsupportedError("a position in a filtered sequence or in a set")
+
+    def ascending(part: Part) -> Part:
+        if part.is_single:
+            return ranged(0, if_else(part.keep, 1, 0), lambda _: part.item)
+        if part.order == DESCENDING:
+            return ranged(part.low, part.high, lambda x: part.at(part.low + part.high - 1 - x))
+        return part
+
+    def joined(left: Part, right: Part) -> Part:
+        shift = distance(left.high, right.low)
+        return ranged(left.low, right.high - shift, lambda x: merged(x < left.high, left.at(x), right.at(x + shift)))
+
+    return reduce(joined, map(ascending, parts)) if parts else ranged(0, 0, lambda _: 0)
+
+
+# Branches
+
+
+def merged(condition: Term, a: Value, b: Value) -> Value:
+    """Return `a if condition else b`. Two dicts are the variables of two branches."""
+    if condition is True or a is b:
+        return a
+    if condition is False:
+        return b
+    if isinstance(a, dict):
+        return {name: merged(condition, a.get(name, UNASSIGNED), b.get(name, UNASSIGNED)) for name in a | b}
+    if isinstance(a, Union) or isinstance(b, Union) or kind(a) != kind(b):
+        return merged_cases(condition, a, b)
+    if isinstance(a, Record):
+        if a.fields.keys() != b.fields.keys():
+            raise UnsupportedError("an attribute that only one branch assigns")
+        return Record(a.cls, merged(condition, a.fields, b.fields))
+    if isinstance(a, Bytes):
+        return Bytes(if_else(condition, a.size, b.size), if_else(condition, a.content, b.content))
+    if isinstance(a, Set):
+        name = None if a.name is None or b.name is None else if_else(condition, a.name, b.name)
+        return replace(set_of(lambda x: if_else(condition, a.has(x), b.has(x)), a.cls), name=name)
+    if isinstance(a, Items):
+        return Items(merged_parts(condition, parts_of(a), parts_of(b)), a.cls)
+    return a if isinstance(kind(a), Constant) else if_else(condition, a, b)
+
+
+def merged_cases(condition: Term, a: Value, b: Value) -> Union:
+    left = {kind(case.value): case for case in cases(a)}
+    right = {kind(case.value): case for case in cases(b)}
+    found = []
+    for each, case in (left | right).items():
+        one = left.get(each, Case(False, case.value))
+        other = right.get(each, Case(False, case.value))
+        found.append(
+            Case(if_else(condition, one.condition, other.condition), merged(condition, one.value, other.value))
+        )
+    return Union(found)
+
+
+def merged_parts(condition: Term, a: list[Part], b: list[Part]) -> list[Part]:
+    """Merge item by item where that is possible, so that the result has few parts."""
+    if a and b and a[0] is b[0]:
+        return [a[0], *merged_parts(condition, a[1:], b[1:])]
+    if len(a) == len(b) and all(part.is_single for part in (*a, *b)):
+        return [
+            Part(merged(condition, one.item, other.item), if_else(condition, one.keep, other.keep))
+            for one, other in zip(a, b, strict=True)
+        ]
+    if a and b and Items(a + b).is_dense and not a[0].is_single and not b[0].is_single:
+        one = as_range(Items(a))
+        other = as_range(Items(b))
+        low = if_else(condition, one.low, other.low)
+        high = if_else(condition, one.high, other.high)
+        return [ranged(low, high, lambda x: merged(condition, one.at(x), other.at(x)))]
+    return [part.only_if(condition) for part in a] + [part.only_if(negation(condition)) for part in b]
+
+
+def alternatives(options: Iterable[tuple[Term, Callable[[], Value]]]) -> Value:
+    """Compute each option under its condition, and merge the values. Exactly one condition must be true."""
+    results = [
+        Case(condition, value)
+        for condition, compute in options
+        if simplified(condition) is not False
+        for value in path.attempt(condition, compute)
+    ]
+    if not results:
+        raise NoValueError
+    value = results.pop().value
+    for condition, earlier in reversed(results):
+        value = merged(condition, earlier, value)
+    return value
+
+
+def branch(condition: Term, then: Callable[[], Value], otherwise: Callable[[], Value], forks: bool = False) -> Value:
+    """Return `then() if condition else otherwise()`. Whether the path forks or merges only affects speed."""
+    simple = simplified(condition)
+    if isinstance(simple, bool):
+        return then() if simple else otherwise()
+    if forks and path.may_fork:
+        return then() if path.fork(condition) else otherwise()
+    return alternatives([(condition, then), (negation(condition), otherwise)])
+
+
+def split(value: Value, use: Callable[[Value], Value]) -> Value:
+    """Return `use(value)`, where `use` only takes values of one kind."""
+    if not isinstance(value, Union):
+        return use(value)
+    return alternatives((condition, partial(use, each)) for condition, each in value.cases)
+
+
+def number(value: Value) -> Term:
+    """Return an int or a bool as an int."""
+    if isinstance(value, Union):
+        return split(value, number)
+    if value is None:
+        path.raises("TypeError")
+    if kind(value) not in (int, bool):
+        raise UnsupportedError(f"this operation on {kind_name(value)}")
+    return if_else(value, 1, 0) if kind(value) is bool else value
+
+
+def mapped(value: Value, compute: Callable[[Value], tuple[Term, Value]]) -> list[Part]:
+    """Return the parts of a comprehension. `compute(item)` returns whether to keep an item, and the new item."""
+    parts = []
+    for part in parts_of(value):
+        if part.is_single:
+            for keep, item in path.attempt(part.keep, partial(compute, part.item)):
+                parts.append(Part(item, all_of(part.keep, keep)))
+        else:
+            with path.bound() as x:
+                for keep, item in path.attempt(part.has(x), partial(compute, part.at(x))):
+                    parts.append(replace(part, item=item, keep=all_of(substitute(part.keep, part.x, x), keep), x=x))
+    return [part for part in parts if part.keep is not False]

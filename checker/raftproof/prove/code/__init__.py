@@ -1,0 +1,11 @@
+"""The proof that the Python code of the core refines the specification, for every size. See docs/design/proof.md.
+
+- `lemmas`: facts about reachable states of the specification, proved from its invariant.
+- `spec_state`: a state of the specification, and the meaning of its constants.
+- `relation`: when a server's state and a message agree with such a state.
+- `assumptions`: any related state, and any input.
+- `explanation`: proposes the actions that a step consists of. It need not be trusted.
+- `conditions`: what is proved of each step.
+- `argument`: from single steps to all executions.
+- `replay`: small examples, executed on CPython. `theorems` runs everything.
+"""

@@ -1,0 +1,133 @@
+"""Any options, any state and any input of a step. Everything that the proof of a step assumes is in this file."""
+
+from collections.abc import Mapping
+
+import z3
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import MAX_INT64
+from raftimpl.core.raft import MAX_SERVERS, Raft
+from raftproof.interpreter.calls import Interpreter
+from raftproof.interpreter.conversion import arbitrary, field_types, has_type
+from raftproof.interpreter.operators import equal
+from raftproof.interpreter.path import for_all, path
+from raftproof.interpreter.sequences import exists
+from raftproof.interpreter.terms import BOOL, Term, all_of, negation
+from raftproof.interpreter.values import Items, Record, Union, cases
+from raftproof.prove.code import lemmas
+from raftproof.prove.code.relation import (
+    APPENDS,
+    carried_fields,
+    determined_fields,
+    has_role,
+    is_confirmed,
+    is_state_at,
+    message_conditions,
+    numbers_in,
+    record,
+    server_conditions,
+)
+from raftproof.prove.code.spec_state import (
+    ENTRY,
+    FIRST,
+    MESSAGE,
+    READ_OF,
+    SpecState,
+    configuration,
+    configurations_are_valid,
+    is_id,
+)
+from raftspec.logic import Expression
+
+SENDER = z3.Int("sender")
+RECEIVED = z3.Const("received", MESSAGE)
+
+OPTIONS = {
+    "servers": z3.Int("servers"),
+    "max_append_entries": z3.Int("max_append_entries"),
+    "max_append_bytes": z3.Int("max_append_bytes"),
+    "spares": z3.Int("spares"),
+    "pre_vote": z3.Bool("pre_vote"),
+}
+"""The arguments of the constructor. All servers must have the same `servers`; the others may differ."""
+
+
+def assume_lemmas(spec: SpecState, *groups: Mapping[str, Expression]) -> None:
+    path.assume(*(spec.value(formula, m=RECEIVED) for group in groups for formula in group.values()))
+
+
+def any_raft(interpreter: Interpreter, variant: type[Raft]) -> Record:
+    """Return the rules with any valid options."""
+    servers = OPTIONS["servers"]
+    path.assume(servers >= 1, servers <= MAX_SERVERS, OPTIONS["max_append_entries"] >= 1)
+    first = configuration(FIRST)
+    path.assume(for_all(lambda p: first.voters.has(p) == all_of(p >= 0, p < servers)))
+    path.assume(*(for_all(lambda p: negation(each.has(p))) for each in (first.learners, first.removed)))  # noqa: B023
+    *positional, spares, pre_vote = OPTIONS.values()
+    rules = interpreter.call(variant, *positional, spares=spares, pre_vote=pre_vote)
+    made = interpreter.attribute(rules, "first_configuration")
+    path.require(
+        "the first voters are 0 to servers - 1", all_of(has_type(made, core.Configuration), equal(made, first))
+    )
+    return rules.but(first_configuration=first)  # type: ignore[no-any-return]
+
+
+def any_state(spec: SpecState, leads: bool) -> Record:
+    """Return any state of a leader, or of another server, that is related to a reachable state of the specification."""
+    n = spec.n
+    fields = {name: arbitrary(hint, name) for name, hint in field_types(core.ServerState).items() if name != "log"}
+    saved = record(core.Snapshot, path.unknown("compacted"), 0, arbitrary(bytes, "content"), None)
+    state = Record(core.ServerState, {name: fields.get(name) for name in core.ServerState.__struct_fields__})
+    state = with_leadership(state, leads).but(log=record(core.Log, Items([]), saved, Items([])))
+    state = state.but(**determined_fields(spec, state))
+    path.assume(is_id(n), *configurations_are_valid())
+    assume_lemmas(spec, lemmas.OF_SERVER, lemmas.OF_ROUNDS)
+    path.assume(*(condition for _, condition in server_conditions(spec, state)))
+    path.assume(negation(exists(state.confirmed_reads, lambda read: negation(is_confirmed(spec, n, read)))))
+    mention_change(spec, spec.last)
+    mention_change(spec, spec.commit_index(n))
+    return state
+
+
+def with_leadership(state: Record, leads: bool) -> Record:
+    """Assume that a server leads, or that it does not; return it without the other roles."""
+    path.assume(has_role(state, core.Role.LEADER) == leads)
+    roles = [case for case in cases(state.role) if (case.value is core.Role.LEADER) == leads]
+    return state.but(role=Union(roles) if len(roles) > 1 else roles[0].value)
+
+
+def mention_change(spec: SpecState, index: Term) -> None:
+    """Name the last change of the configuration up to an index, so that the solver looks at it. This says nothing."""
+    change = spec.log(spec.n, spec.changed_at(spec.log(spec.n, index)))
+    path.assume(z3.Function("is_mentioned", ENTRY, BOOL)(change))
+
+
+def any_message(spec: SpecState, cls: type, to: Term) -> Record:
+    """Return any message of a class that SENDER has sent."""
+    message = arbitrary(cls, "message")
+    message = message.but(**carried_fields(spec, message, RECEIVED))
+    path.assume(*(condition for _, condition in message_conditions(spec, SENDER, to, message, RECEIVED)))
+    if cls in APPENDS:
+        assume_lemmas(spec, lemmas.OF_MESSAGE, lemmas.OF_SNAPSHOT if cls is core.InstallSnapshot else lemmas.OF_ENTRIES)
+    return message  # type: ignore[no-any-return]
+
+
+def any_input(spec: SpecState, cls: type) -> Record:
+    """Return any input of a class, or any received message of a class, that a correct driver gives."""
+    if cls in (core.ReadRequest, core.ReadIndexRequest):
+        assume_lemmas(spec, lemmas.OF_TERMS)
+    if issubclass(cls, core.Message):
+        message = any_message(spec, cls, spec.n)
+        # The core refuses greater numbers. No term or index grows that far: it would take centuries.
+        path.assume(*(number <= MAX_INT64 for number in numbers_in(message)))
+        return record(core.Receive, SENDER, message, arbitrary(bool, "hears_leader"))
+    given = arbitrary(cls, "input")
+    if cls is core.Compact:
+        index = given.last_included_index
+        path.assume(index <= spec.commit_index(spec.n), is_state_at(given.content, index))
+        mention_change(spec, index)
+    if cls is core.TransferLeadership:
+        path.assume(spec.is_voter(given.target, spec.members))
+    if cls is core.ReadRequest:
+        path.assume(negation(spec.requested(READ_OF(spec.n, given.request_id))))
+    return given  # type: ignore[no-any-return]

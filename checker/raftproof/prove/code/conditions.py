@@ -1,0 +1,326 @@
+"""The theorem about one step: what is required of its result, on every path of the code.
+
+From a state that is related to one of the specification, and for any input:
+
+- the step raises nothing, its result has the declared types, and it passes the checks that a server makes at run time;
+- it is a sequence of the specification's actions, and ends in a related state;
+- each message that it sends and each read that it answers is justified by these actions;
+- a change of term, vote or log is written first, and completely;
+- the state machine gets exactly the newly committed entries, in order;
+- a leader appends, and a follower forwards, only what a client has requested.
+"""
+
+import ast
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from functools import cache
+from types import FunctionType
+from typing import Any, get_args
+
+from raftimpl.core import checks
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft, persisted
+from raftimpl.core.types import Membership, Role
+from raftproof.interpreter.calls import Interpreter
+from raftproof.interpreter.conversion import has_type, lifted, narrowed
+from raftproof.interpreter.operators import contains, equal
+from raftproof.interpreter.path import NoValueError, Place, UnsupportedError, for_all, path
+from raftproof.interpreter.sequences import count, length, offset, truth
+from raftproof.interpreter.source import definition_of
+from raftproof.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
+from raftproof.interpreter.values import ASCENDING, Items, Part, Record, Value, cases, kind
+from raftproof.prove.code.assumptions import any_input, any_raft, any_state, with_leadership
+from raftproof.prove.code.explanation import Explanation, answer_read, confirm_read, of_class, sent
+from raftproof.prove.code.lemmas import EXTENDED
+from raftproof.prove.code.relation import (
+    APPENDS,
+    carried_fields,
+    determined_fields,
+    entry,
+    has_role,
+    is_confirmed,
+    last_index,
+    message_conditions,
+    record,
+    server_conditions,
+)
+from raftproof.prove.code.spec_state import (
+    ANY_STATE,
+    MESSAGE,
+    READ_OF,
+    SERVER,
+    SpecState,
+    configuration,
+    configurations_are_valid,
+    is_id,
+)
+
+MESSAGES: tuple[type, ...] = get_args(core.Message)
+
+
+@dataclass
+class SymbolicStep:
+    """The values of the current path, as far as it has come. `given` is None for a start."""
+
+    variant: type[Raft]
+    before: Record | None = None
+    given: Record | None = None
+    result: Record | None = None
+
+    def forget(self) -> None:
+        self.before = None
+        self.given = None
+        self.result = None
+
+
+def interpreter_for(variant: type[Raft]) -> Interpreter:
+    """Return an interpreter that forks where a step, a log, a write or new members are made: merged, these are hard."""
+
+    @cache
+    def forks(function: FunctionType) -> bool:
+        rule = getattr(Raft, function.__name__, function)  # a changed rule may have no annotations
+        returned = definition_of(rule if isinstance(rule, FunctionType) else function).returns
+        if returned is None or re.search(r"\b(Step|Log|Persist)\b", ast.unparse(returned)):
+            return True
+        return "Configuration | None" in ast.unparse(returned) and not function.__qualname__.startswith("Log.")
+
+    return Interpreter(forks)
+
+
+def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
+    """Require everything of a step of a leader or of another server, with an input or a message of a class."""
+    interpreter = interpreter_for(seen.variant)
+    spec = SpecState()
+    rules = any_raft(interpreter, seen.variant)
+    seen.before = before = any_state(spec, leads)
+    seen.given = given = any_input(spec, cls)
+    seen.result = interpreter.call(interpreter.attribute(rules, "step"), before, given)
+    result = with_type("the result", seen.result, core.Step)
+    after = leading_or_not(result.state)
+    outputs = result.outputs
+    members = configuration(spec.members)
+
+    explanation = Explanation(spec, given, after, outputs)
+    explanation.take_actions()
+    require_outputs_justified(spec, after, outputs)
+    spec = spec.after_outputs()
+    is_following = any_of(has_role(after, Role.FOLLOWER), has_role(after, Role.PRE_CANDIDATE))
+    spec.take("StepAside", all_of(is_following, any_of(spec.leader(SERVER), spec.candidate(SERVER))))
+    require_related(spec, after)
+    require_applied(spec, before.commit_index, after, outputs)
+    simple = after.but(**determined_fields(spec, after))  # proved equal by now, and much easier for the solver
+    require_durable(interpreter, before, after, simple, outputs)
+    require_requested(given, explanation.appended, outputs, members)
+    for name, holds in checks.INVARIANTS.items():
+        if holds is not checks.persist_first:  # it compares lists of all outputs; `require_durable` says the same
+            is_kept = truth(interpreter.call(holds, before, result.but(state=simple)))
+            path.place = Place()
+            path.require(f"the check at run time: {name}", is_kept)
+
+
+def restart(seen: SymbolicStep, leads: bool) -> None:
+    """Require that a server that crashes starts in a related state."""
+    interpreter = interpreter_for(seen.variant)
+    spec = SpecState()
+    rules = any_raft(interpreter, seen.variant)
+    seen.before = before = any_state(spec, leads)
+    seen.result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, durable(before))
+    state = with_type("the state after a restart", seen.result, core.ServerState)
+    restored = before.log.snapshot.last_included_index  # the driver gives its state machine the snapshot
+    spec.take("Restart", commit=state.commit_index, i=restored)
+    require_related(spec, leading_or_not(state))
+    path.require("a server that restarts has no confirmed read", negation(truth(state.confirmed_reads)))
+
+
+def first_start(seen: SymbolicStep) -> None:
+    """Require that a new server starts in a state that is related to the initial one."""
+    interpreter = interpreter_for(seen.variant)
+    rules = any_raft(interpreter, seen.variant)
+    path.assume(is_id(SERVER), *configurations_are_valid())
+    initial = {each.name: constant(each.initially) for each in EXTENDED.state if each.initially is not None}
+    for disk in ((), (lifted(core.EMPTY_DISK),)):
+        result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, *disk)
+        state = with_type("the first state", result, core.ServerState)
+        require_related(SpecState({**ANY_STATE, **initial}), leading_or_not(state))
+        path.require("a new server has no confirmed read", negation(truth(state.confirmed_reads)))
+
+
+def constant(value: Any) -> Any:
+    return lambda *_: as_z3(value)
+
+
+def durable(state: Record) -> Record:
+    return record(core.DurableState, state.current_term, state.voted_for, state.log)
+
+
+def leading_or_not(state: Record) -> Record:
+    return with_leadership(state, path.fork(has_role(state, Role.LEADER)))
+
+
+def with_type(what: str, value: Value, cls: type) -> Value:
+    """Require that a value has a type, in all its parts; return it."""
+    path.place = Place()
+    goals = len(path.goals)
+    path.require(f"{what} has the declared types", has_type(value, cls))
+    if len(path.goals) > goals:
+        raise NoValueError  # the other conditions have no meaning
+    return narrowed(value, cls)
+
+
+def require_fields(what: str, actual: Record, expected: dict[str, Value]) -> None:
+    for name, value in expected.items():
+        if kind(value) is core.Log:
+            require_fields(f"{what}log.", actual.fields[name], value.fields)
+        else:
+            path.require(f"{what}{name}", equal(actual.fields[name], value))
+
+
+def require_related(spec: SpecState, state: Record) -> None:
+    require_fields("the new state is that of the specification: ", state, determined_fields(spec, state))
+    for name, condition in server_conditions(spec, state):
+        path.require(f"the new state is that of the specification: {name}", condition)
+
+
+# Outputs
+
+
+def each_item(parts: list[Part]) -> Iterator[Record]:
+    """Yield an arbitrary item of each part. The body of the caller's loop runs under the guard that it exists."""
+    for part in parts:
+        x = None if part.is_single else path.unknown("position")
+        with path.under(as_z3(part.keep if part.is_single else part.has(x))):
+            yield part.item if part.is_single else part.at(x)
+
+
+def require_outputs_justified(spec: SpecState, after: Record, outputs: Items) -> None:
+    """Justify each message, confirmed read and answer by actions of its own.
+
+    There may be any number of them. So each is justified after any actions of the others: `after_outputs`.
+    """
+    for cls in MESSAGES:
+        for output in each_item(sent(outputs, cls)):
+            require_sent(spec.after_outputs(), output.to, output.message)
+    for read in each_item(after.confirmed_reads.parts):
+        later = spec.after_outputs()
+        confirm_read(later, READ_OF(SERVER, read.request_id), read.read_index)
+        path.require("a confirmed read has a confirmed index", is_confirmed(later, SERVER, read))
+    for answer in each_item(of_class(outputs.parts, core.ReadReady)):
+        answer_read(spec.after_outputs(), READ_OF(SERVER, answer.request_id))
+
+
+def require_sent(spec: SpecState, to: Term, message: Record) -> None:
+    m = path.unknown("message", MESSAGE)
+    if message.cls in APPENDS:
+        path.assume(negation(spec.append_sent(m)))  # only finitely many were sent
+    if message.cls is core.AppendEntries:
+        prev = message.prev_log_index
+        spec.take("AppendEntries", m=m, prev=prev, last=prev + length(message.entries), commit=message.leader_commit)
+    if message.cls is core.InstallSnapshot:
+        index = message.snapshot.last_included_index
+        spec.take("AppendEntries", m=m, prev=0, last=index, commit=index)
+    if message.cls is core.ReadIndexResponse:
+        confirm_read(spec, READ_OF(to, message.request_id), message.read_index)
+    what = f"a sent {message.cls.__name__} is justified: "
+    require_fields(what, message, carried_fields(spec, message, m))
+    for name, condition in message_conditions(spec, SERVER, as_z3(to), message, m):
+        path.require(what + name, condition)
+
+
+def require_durable(interpreter: Interpreter, before: Record, after: Record, simple: Record, outputs: Items) -> None:
+    """Require that only the first output writes, and that the disk then has the new durable state."""
+    disk = durable(before)
+    for position, part in enumerate(outputs.parts):
+        for write in of_class([part], core.Persist):
+            if not write.is_single:
+                raise UnsupportedError("a Persist that is made in a loop")
+            if path.fork(write.keep):
+                path.require("Persist is the first output", negation(truth(Items(outputs.parts[:position]))))
+                path.require("Persist writes a change", negation(equal(disk, durable(after))))
+                disk = interpreter.call(persisted, disk, write.item)
+                path.place = Place()
+                is_in_log = all_of(
+                    write.item.first_index > disk.log.snapshot.last_included_index,
+                    write.item.first_index + length(write.item.entries) == last_index(disk.log) + 1,
+                )
+                path.require("Persist.first_index is in the log", is_in_log)
+    require_fields("the disk has the new state: ", disk, durable(simple).fields)
+
+
+def require_applied(spec: SpecState, applied: Term, after: Record, outputs: Items) -> None:
+    """Require that the state machine gets the committed entries once and in order, or a snapshot of them."""
+    commit = spec.commit_index(SERVER)
+    for part in outputs.parts:
+        restores, applies, answers = (of_class([part], cls) for cls in (core.Restore, core.Apply, core.ReadReady))
+        if not part.is_single and (restores or (applies and answers)):
+            raise UnsupportedError("a loop that makes Restore, or both Apply and ReadReady")
+        for _ in each_item(answers):
+            path.require("ReadReady comes after all Apply outputs", applied == commit)
+        for restore in restores:
+            index = restore.item.snapshot.last_included_index
+            is_own = all_of(index >= 1, index >= applied, equal(restore.item.snapshot, after.log.snapshot))
+            path.require("Restore has the log's snapshot, and is no step back", implies(restore.keep, is_own))
+            applied = if_else(restore.keep, index, applied)
+        for apply in applies:
+            applied = require_in_order(replace(apply, item=apply.item.index), applied, commit)
+            for output in each_item([apply]):
+                committed = entry(spec, spec.log(SERVER, output.index), output.index)
+                path.require(
+                    "Apply has the committed entry", all_of(output.index <= commit, equal(output.entry, committed))
+                )
+    path.require("the state machine gets all committed entries", applied == commit)
+
+
+def require_in_order(indexes: Part, applied: Term, commit: Term) -> Term:
+    """Require that the indexes of some Apply outputs follow `applied` without a gap; return the last one."""
+    if not indexes.is_single and (offset(indexes) is None or indexes.order != ASCENDING):
+        path.require("Apply outputs are in order", count(indexes) == 0)
+    last = applied + count(indexes) if indexes.is_single or indexes.is_full_range else commit
+    is_exact = for_all(lambda i: contains(Items([indexes]), i) == all_of(applied < i, i <= last))
+    path.require("Apply outputs are in order", all_of(last >= applied, is_exact))
+    return last
+
+
+# Requests
+
+
+def require_requested(given: Record, appended: Record | None, outputs: Items, members: Record) -> None:
+    """Require that entries and forwarded requests are those of a client. The specification allows any entry."""
+    request = given.message if given.cls is core.Receive else given
+    if request.cls not in (core.ClientRequest, core.ForwardedRequest):
+        request = record(core.ClientRequest, None, None)  # the no-op of a new leader
+    forwards = sent(outputs, core.ForwardedRequest)
+    for output in each_item(forwards):
+        require_fields(
+            "a forwarded request is the client's: ",
+            output.message,
+            {"command": request.command, "change": request.change},
+        )
+    has_effect = any_of(appended is not None, truth(Items(forwards)))
+    for _ in each_item(of_class(outputs.parts, core.RefuseNoLeader)):
+        path.require("a refused request has no effect", negation(has_effect))
+    if appended is not None:
+        path.require("the new entry has the requested command", equal(appended.command, request.command))
+        for is_change, change in cases(request.change):
+            for is_new, new in cases(appended.configuration):
+                is_right = change is new if change is None or new is None else is_changed(members, change, new)
+                path.require("the new entry has the requested members", implies(all_of(is_change, is_new), is_right))
+
+
+def is_changed(old: Record, change: Record, new: Record) -> Term:
+    """Return whether a configuration is the result of a change. A voter that should become a learner stays a voter."""
+    server = change.server
+    removes = equal(change.to, Membership.REMOVED)
+    promotes = equal(change.to, Membership.VOTER)
+    wanted = {
+        "voters": all_of(negation(removes), any_of(promotes, old.voters.has(server))),
+        "learners": all_of(
+            negation(removes), negation(promotes), any_of(old.learners.has(server), negation(old.voters.has(server)))
+        ),
+        "removed": removes,
+    }
+
+    def is_right(p: Term, name: str) -> Term:
+        return new.fields[name].has(p) == if_else(p == server, wanted[name], old.fields[name].has(p))
+
+    return for_all(lambda p: all_of(*(is_right(p, name) for name in wanted)))

@@ -1,0 +1,211 @@
+"""Proposes the actions that a step of the code consists of, from its input and its result.
+
+A wrong proposal only makes a proof fail: the guards and the effects are those of the specification.
+"""
+
+from collections.abc import Callable
+from dataclasses import replace
+
+from raftimpl.core import types as core
+from raftimpl.core.types import Role
+from raftproof.interpreter.operators import equal
+from raftproof.interpreter.path import choose, path
+from raftproof.interpreter.sequences import backwards, exists, first, length, name_of, truth
+from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
+from raftproof.interpreter.values import Items, Part, Record, Set, cases, set_of
+from raftproof.prove.code.assumptions import RECEIVED, SENDER
+from raftproof.prove.code.relation import APPENDS, by_server, command, has_role, last_index
+from raftproof.prove.code.spec_state import CONFIGURATION, ENTRY, READ_OF, SETS_OF, SpecState, is_valid
+from raftspec import raft
+
+
+def of_class(parts: list[Part], cls: type) -> list[Part]:
+    """Return the items that are records of a class."""
+    return [
+        replace(part, item=value, keep=all_of(part.keep, condition))
+        for part in parts
+        for condition, value in cases(part.item)
+        if value.cls is cls
+    ]
+
+
+def sent(outputs: Items, cls: type) -> list[Part]:
+    """Return the Send outputs with a message of a class."""
+    return [
+        replace(part, item=part.item.but(message=message), keep=all_of(part.keep, condition))
+        for part in of_class(outputs.parts, core.Send)
+        for condition, message in cases(part.item.message)
+        if message.cls is cls
+    ]
+
+
+def voters(spec: SpecState, test: Callable[[Term], Term]) -> Set:
+    return set_of(lambda p: all_of(spec.is_voter(p, spec.members), test(p)))
+
+
+class Explanation:
+    """Takes the actions of a step, up to the point at which it sends its messages and answers reads.
+
+    Attributes:
+        appended: The entry that the server has appended as a leader, if it has.
+    """
+
+    def __init__(self, spec: SpecState, given: Record, after: Record, outputs: Items) -> None:
+        self.appended: Record | None = None
+        self._spec = spec
+        self._is_received = given.cls is core.Receive
+        self._input: Record = given.message if self._is_received else given
+        self._after = after
+        self._outputs = outputs
+
+    def take_actions(self) -> None:
+        spec = self._spec
+        if self._is_received:
+            t = self._input.term
+            spec.take("UpdateTerm", all_of(t > spec.term, self._after.current_term >= t), t=t)
+        self._campaign()
+        self._vote()
+        self._start_read()
+        if self._input.cls in APPENDS:
+            self._follow()
+        else:
+            self._win()
+            self._replicate()
+        commit = spec.commit_index(spec.n)
+        spec.take("Apply", spec.applied(spec.n) < commit, i=commit)
+
+    def _sends(self, cls: type, test: Callable[[Record], Term] = lambda _: True) -> Term:
+        return exists(Items(sent(self._outputs, cls)), lambda output: test(output.message))
+
+    def _campaign(self) -> None:
+        spec = self._spec
+        spec.take("Timeout", self._after.current_term > spec.term)
+        if sent(self._outputs, core.RequestVote):
+            spec.take("RequestVote", spec.candidate(spec.n))
+        if sent(self._outputs, core.RequestPreVote):
+            spec.take("RequestPreVote", negation(spec.leader(spec.n)), t=spec.term + 1)
+
+    def _vote(self) -> None:
+        spec = self._spec
+        request = self._input
+        if request.cls in (core.RequestVote, core.RequestPreVote):
+            asked = {"c": SENDER, "i": request.last_log_index, "u": request.last_log_term}
+            votes = self._sends(core.RequestVoteResponse, lambda response: response.vote_granted)
+            spec.take("HandleRequestVote", votes, **asked)
+            would_vote = self._sends(core.PreVoteResponse, lambda response: response.vote_granted)
+            spec.take("HandleRequestPreVote", would_vote, t=request.term + 1, **asked)
+
+    def _win(self) -> None:
+        spec = self._spec
+        n = spec.n
+        after = self._after
+        # A leader that is being removed may step down in the same step.
+        wins = all_of(spec.candidate(n), any_of(after.role is Role.LEADER, last_index(after.log) > spec.last))
+        if self._input.cls is core.RequestVoteResponse:
+            is_new = all_of(spec.candidate(n), negation(spec.votes_granted(n, SENDER)))
+            counts = all_of(is_new, any_of(wins, after.votes_granted.has(SENDER)))
+            spec.take("HandleVote", counts, v=SENDER, t=self._input.term)
+        spec.take("BecomeLeader", wins, q=lambda: voters(spec, lambda p: spec.votes_granted(n, p)))
+
+    def _follow(self) -> None:
+        spec = self._spec
+        n = spec.n
+
+        def first_conflict() -> Term:
+            end = spec.append_last(RECEIVED) + 1
+            with path.bound() as j:
+                is_other = spec.term_of(spec.log(n, j)) != spec.term_of(spec.append_entry(RECEIVED, j))
+            conflicts = all_of(spec.append_prev(RECEIVED) < j, j < end, any_of(j > spec.last, is_other))
+            return if_else(*choose(j, conflicts, -j), end)
+
+        spec.take("StepDown", all_of(spec.candidate(n), negation(has_role(self._after, Role.CANDIDATE))), m=RECEIVED)
+        accepts = self._sends(core.AppendEntriesResponse, lambda response: response.success)
+        spec.take("HandleAppendEntries", accepts, m=RECEIVED, k=first_conflict)
+        spec.take("AcknowledgeReads")
+
+    def _replicate(self) -> None:
+        spec = self._spec
+        n = spec.n
+        after = self._after
+        commit = after.commit_index
+        if self._input.cls is core.AppendEntriesResponse:
+            response = self._input
+            known = spec.match_index(n, SENDER)
+            has_advanced = all_of(length(after.match_index) > SENDER, by_server(after.match_index, SENDER) > known)
+            counts = any_of(has_advanced, all_of(response.index > known, commit > spec.commit_index(n)))
+            spec.take("HandleAcknowledgement", counts, p=SENDER, i=response.index, u=response.term)
+        if path.fork(last_index(after.log) > spec.last):
+            self.appended = first_of(backwards(after.log.entries.parts))
+            action = "ChangeConfiguration" if path.fork(truth(self.appended.configuration)) else "ClientRequest"
+            spec.take(action, e=new_entry(spec, self.appended))
+        spec.take(
+            "AdvanceCommitIndex",
+            commit > spec.commit_index(n),
+            i=commit,
+            q=lambda: voters(spec, lambda p: any_of(p == n, spec.match_index(n, p) >= commit)),
+        )
+
+    def _start_read(self) -> None:
+        spec = self._spec
+        n = spec.n
+        if self._input.cls not in (core.ReadRequest, core.ReadIndexRequest):
+            return
+        x = READ_OF(SENDER if self._is_received else n, self._input.request_id)
+        if not self._is_received:
+            spec.take("StartRead", x=x)
+
+        def least_index() -> Term:
+            with path.bound() as i:
+                is_own = all_of(i >= 1, i <= spec.last, spec.term_of(spec.log(n, i)) == spec.term)
+            return choose(i, all_of(i >= spec.commit_index(n), is_own), -i).value
+
+        starts_round = all_of(spec.leader(n), self._after.read_round > spec.rounds(spec.term))
+        spec.take("ChooseReadIndex", starts_round, x=x, i=least_index)
+
+
+def first_of(parts: list[Part]) -> Record:
+    part = parts[0]
+    if part.is_full_range and path.knows(part.low < part.high):
+        return part.at(part.high - 1)  # type: ignore[no-any-return]
+    return first(parts, lambda: path.raises("a log that grows without an entry"))  # type: ignore[no-any-return]
+
+
+def new_entry(spec: SpecState, made: Record) -> Term:
+    """Return the specification's entry for one that the leader appends. It exists if the configuration is valid."""
+    e = path.unknown("entry", ENTRY)
+    g = path.unknown("configuration", CONFIGURATION)
+    for _, members in cases(made.configuration):
+        if members is not None:
+            has_members = all_of(*(SETS_OF[name](g) == name_of(each) for name, each in members.fields.items()))
+            path.assume(implies(is_valid(members), has_members))
+    is_change = truth(made.configuration)
+    path.assume(
+        spec.term_of(e) == made.term,
+        equal(command(e), made.command),
+        spec.configuration_of(e) == if_else(is_change, g, spec.members),
+        spec.changed_at(e) == if_else(is_change, spec.last + 1, spec.value(raft.last_change(raft.n))),
+    )
+    return e
+
+
+def confirm_read(spec: SpecState, x: Term, index: Term) -> None:
+    """Confirm the index of a read, unless that has happened before."""
+    spec.take("ConfirmRead", negation(spec.confirmed(x, index)), x=x, k=index, q=lambda: have_answered(spec, x))
+
+
+def have_answered(spec: SpecState, x: Term) -> Set:
+    return voters(spec, lambda p: any_of(p == spec.n, spec.read_ack(p, spec.term, x)))
+
+
+def answer_read(spec: SpecState, x: Term) -> None:
+    """Answer a read, with an index that is confirmed or can be confirmed now."""
+    may_confirm = path.settled(spec.leader(spec.n))
+    if may_confirm is not False:
+        may_confirm = all_of(may_confirm, spec.is_quorum(have_answered(spec, x), spec.members))
+    with path.bound() as k:
+        is_usable = any_of(spec.confirmed(x, k), all_of(may_confirm, spec.read_index(x, spec.term, k)))
+    is_found, index = choose(k, all_of(k <= spec.applied(spec.n), is_usable))
+    path.require("ReadReady: a quorum has confirmed a valid read index, and that is applied", is_found)
+    with path.under(is_found):
+        confirm_read(spec, x, index)
+        spec.take("AnswerRead", x=x, k=index)

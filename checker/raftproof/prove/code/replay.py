@@ -1,0 +1,299 @@
+"""Finds a small state and input on the current path, and executes the real code on them. No proof depends on this."""
+
+import sys
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+from itertools import chain, count
+from traceback import walk_tb
+from types import FrameType
+from typing import Any, NamedTuple
+
+import z3
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import require_invariants
+from raftimpl.core.raft import Raft, persisted
+from raftproof.interpreter.conversion import lifted
+from raftproof.interpreter.examples import Example, Search, TooLargeError, small_numbers
+from raftproof.interpreter.operators import equal
+from raftproof.interpreter.path import Effort, Goal, Place, path
+from raftproof.interpreter.sequences import length, truth
+from raftproof.interpreter.terms import Term, all_of, any_of, implies, negation
+from raftproof.interpreter.values import Record, cases
+from raftproof.prove.code import lemmas
+from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER
+from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.relation import IS_NO_OP
+from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
+
+
+class Size(NamedTuple):
+    """The limits of an example: server ids, and entries after a snapshot. Only if `is_far` may that be at any index."""
+
+    ids: int
+    entries: int
+    is_far: bool = False
+
+    @property
+    def base(self) -> Term:
+        """The least index of a snapshot."""
+        return z3.Int("base") if self.is_far else 0
+
+    @property
+    def indexes(self) -> list[Term]:
+        return [self.base + offset for offset in range(self.entries + 2)]
+
+
+SIZES = (Size(3, 3), Size(5, 3), Size(2, 7), Size(3, 3, is_far=True), Size(11, 1))
+MAX_READS = 2
+MAX_LINES = 1_000_000
+"""A replay that executes more lines is stopped."""
+
+
+class RuleCall(NamedTuple):
+    """A call of a rule on CPython, and the line at which it has returned."""
+
+    place: Place
+    arguments: dict[str, Any]
+    result: Any
+
+
+@dataclass
+class Replay:
+    """A step on CPython. `given` is None for a restart. It ends with a `result`, or with an `error` at a place."""
+
+    options: dict[str, Any]
+    before: core.ServerState
+    given: core.Input | None
+    result: Any = None
+    error: str = ""
+    place: Place = field(default_factory=Place)
+    calls: list[RuleCall] = field(default_factory=list)
+    rules: Raft | None = None
+
+
+class Refutation(NamedTuple):
+    """A broken condition, the line that is most likely its cause, and the step that breaks it."""
+
+    condition: str
+    place: Place
+    replay: Replay
+
+
+def refutation(seen: SymbolicStep, goals: list[Goal]) -> Refutation | None:
+    """Return a step on CPython that breaks one of the open goals of the current path; None if none is found."""
+    is_supported = all_of(*(goal.formula for goal in goals if goal.kind == "support"))
+    breakable = [goal for goal in goals if goal.kind != "support"]
+    if seen.before is None or not breakable:
+        return None
+    for size in SIZES:
+        search = search_for(seen, size)
+        for goal in breakable:
+            example = search.example(negation(goal.formula), is_supported, preferably=preferences(seen, size))
+            replay = example and replayed(seen, example)
+            found = example and replay and confirmed(seen, goal, example, replay)
+            if found and not is_excluded(seen, goal, found.replay):
+                return found
+    return None
+
+
+def confirmed(seen: SymbolicStep, goal: Goal, example: Example, replay: Replay) -> Refutation | None:
+    """Return a refutation if CPython raises, or computes the result for which a goal is false."""
+    if replay.error:
+        return Refutation(f"the step raises nothing, but here it raises {replay.error}", replay.place, replay)
+    if goal.kind == "condition" and is_as_predicted(seen, example, replay):
+        return Refutation(goal.name, blamed_place(replay), replay)
+    if error := error_in_driver(replay):
+        return Refutation(f"a server accepts the step, but here it raises {error}", blamed_place(replay), replay)
+    return None
+
+
+def is_excluded(seen: SymbolicStep, goal: Goal, replay: Replay) -> bool:
+    """Return whether the goal can be proved for an example: then that violates a fact that the search left out."""
+    pairs = [
+        (seen.before, replay.before),
+        (seen.given, replay.given),
+        *zip(OPTIONS.values(), replay.options.values(), strict=True),
+    ]
+    is_example = all_of(*(equal(symbolic, lifted(real)) for symbolic, real in pairs))
+    return path.proves(implies(is_example, goal.formula), Effort.QUICK)
+
+
+def agrees_with_cpython(seen: SymbolicStep) -> bool | None:
+    """Return whether CPython computes the interpreter's result for an example of a proved path; None without one."""
+    for size in SIZES[:2] if seen.before else ():
+        example = search_for(seen, size).example()
+        replay = example and replayed(seen, example)
+        if example and replay:
+            return not replay.error and is_as_predicted(seen, example, replay) and not error_in_driver(replay)
+    return None
+
+
+# Examples
+
+
+def search_for(seen: SymbolicStep, size: Size) -> Search:
+    assert seen.before
+    spec = SpecState()
+    base = size.base
+    entries = entries_of(size)
+    request = content_of(seen.given)
+    reads = [part.at(at) for part in seen.before.pending_reads.parts for at in range(MAX_READS)]
+    read_ids = [(read.origin, read.request_id) for read in reads]
+    read_ids += [(origin, request.request_id) for origin in (SERVER, SENDER) if "request_id" in request.fields]
+    domains = {
+        "Int": [*range(max(size.ids + 1, size.entries + 2)), *(size.indexes if size.is_far else ())],
+        "Configuration": [FIRST, *map(spec.configuration_of, entries)],
+        "Read": [READ_OF(*each) for each in read_ids],
+    }
+    ids = [SERVER, SENDER, *(read.origin for read in reads)]
+    ids += [each for value in (seen.before.voted_for, seen.before.leader_id) for _, each in cases(value)]
+    ids += [change.server for _, change in cases(request.fields.get("change")) if change is not None]
+    terms = [spec.term, *([request.term] if "term" in request.fields else [])]
+    limits = [
+        *(spec.value(lemmas.in_term(each), t=term) for each in lemmas.OF_ROUNDS.values() for term in terms),
+        *(all_of(each >= 0, each < size.ids) for each in ids if each is not None),
+        OPTIONS["servers"] + OPTIONS["spares"] == size.ids,
+        OPTIONS["spares"] >= 0,
+        seen.before.role is not core.Role.LEADER or length(seen.before.match_index) == size.ids,
+        length(seen.before.confirmed_reads) <= MAX_READS,
+        length(seen.before.pending_reads) <= MAX_READS,
+        base >= 0,
+        seen.before.log.snapshot.last_included_index >= base,
+        spec.last <= base + size.entries,
+        request.cls is core.InstallSnapshot or spec.append_prev(RECEIVED) >= base,
+        all_of(spec.append_last(RECEIVED) >= base, spec.append_last(RECEIVED) <= base + size.entries),
+        *(any_of(spec.changed_at(e) == 0, spec.changed_at(e) >= base) for e in entries),
+        *(spec.value(formula, m=RECEIVED) for formula in (lemmas.OF_TERMS | lemmas.FOR_EXAMPLES).values()),
+    ]
+    return Search(range(size.ids), domains, limits)
+
+
+def entries_of(size: Size) -> list[Term]:
+    """Return the entries that the server and the message can have."""
+    spec = SpecState()
+    return [each for i in size.indexes for each in (spec.log(SERVER, i), spec.append_entry(RECEIVED, i))]
+
+
+def content_of(given: Record | None) -> Record:
+    """Return the message of an input, or the input itself."""
+    if given is None:
+        return Record(type(None), {})
+    return given.message if given.cls is core.Receive else given
+
+
+def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
+    """Return conditions that make an example easy to read: small numbers, default options, no needless detail."""
+    assert seen.before
+    spec = SpecState()
+    plain = [
+        negation(truth(seen.before.fields[name])) for name in ("votes_granted", "confirmed_reads", "pending_reads")
+    ]
+    plain += [negation(truth(seen.before.log.entries)), seen.before.log.snapshot.last_included_index == 0]
+    for e in entries_of(size):
+        members = configuration(spec.configuration_of(e))
+        overlap = (
+            (members.voters, members.learners),
+            (members.voters, members.removed),
+            (members.learners, members.removed),
+        )
+        plain += [IS_NO_OP(e), spec.changed_at(e) == 0]
+        plain += [all_of(*(negation(all_of(a.has(p), b.has(p))) for a, b in overlap for p in range(size.ids)))]
+    defaults = [OPTIONS["max_append_entries"] == 64, OPTIONS["max_append_bytes"] == 1 << 20, OPTIONS["spares"] == 0]
+    return [*small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]
+
+
+# CPython
+
+
+class EndlessReplayError(BaseException):
+    """The real code has executed MAX_LINES lines."""
+
+
+def replayed(seen: SymbolicStep, example: Example) -> Replay | None:
+    """Execute the step of an example; return None if the example is too large, or the code does not end."""
+    try:
+        options = {name: example.real(value) for name, value in OPTIONS.items()}
+        replay = Replay(options, example.real(seen.before), example.real(seen.given))
+    except TooLargeError:
+        return None
+    outer_tracer = sys.gettrace()
+    sys.settrace(tracer(seen.variant, replay.calls))
+    try:
+        values = list(options.values())
+        rules = seen.variant(values[0], values[1], values[2], spares=values[3], pre_vote=values[4])  # as commands do
+        replay.rules = rules
+        before = replay.before
+        replay.result = (
+            rules.step(before, replay.given) if replay.given else rules.start(before.id, core.durable(before))
+        )
+    except (EndlessReplayError, MemoryError):
+        return None
+    except (Exception, SystemExit) as error:
+        frame, line = list(walk_tb(error.__traceback__))[-1]
+        replay.error = f"{type(error).__name__}: {error}"
+        replay.place = Place(frame.f_code.co_filename, line, frame.f_code.co_qualname)
+    finally:
+        sys.settrace(outer_tracer)
+    return replay
+
+
+def tracer(variant: type[Raft], calls: list[RuleCall]) -> Callable[..., Any]:
+    """Return a trace function that records the calls of rules, in the order in which they return."""
+    rules = {each.__code__ for cls in variant.__mro__ for each in vars(cls).values() if hasattr(each, "__code__")}
+    lines = count()
+
+    def on_call(frame: FrameType, _event: str, _argument: Any) -> Any:
+        arguments = dict(frame.f_locals)
+
+        def on_event(frame: FrameType, event: str, result: Any) -> Any:
+            if next(lines) > MAX_LINES:
+                raise EndlessReplayError
+            code = frame.f_code
+            if event == "return" and code in rules and code.co_name != "__init__":
+                given = {name: arguments[name] for name in code.co_varnames[1 : code.co_argcount]}
+                calls.append(RuleCall(Place(code.co_filename, frame.f_lineno, code.co_qualname), given, result))
+            return on_event
+
+        return on_event
+
+    return on_call
+
+
+def is_as_predicted(seen: SymbolicStep, example: Example, replay: Replay) -> bool:
+    try:
+        return bool(example.real(seen.result) == replay.result)
+    except (TooLargeError, TypeError):
+        return False
+
+
+def error_in_driver(replay: Replay) -> str:
+    """Return the error that a server would raise after the step."""
+    if replay.given is None or not isinstance(replay.result, core.Step):
+        return ""
+    try:
+        require_invariants(replay.before, replay.result)
+        for output in replay.result.outputs:
+            if isinstance(output, core.Persist):
+                persisted(core.durable(replay.before), output)
+    except Exception as error:
+        return f"{type(error).__name__}: {error}"
+    return ""
+
+
+def blamed_place(replay: Replay) -> Place:
+    """Return where the first changed rule has returned something else than Raft's; else the innermost handler."""
+    changed = [call for call in replay.calls if not call.place.function.startswith("Raft.")]
+    handlers = [call for call in replay.calls if ".handle" in call.place.function]
+    return next(
+        chain(filter(partial(differs, replay.rules), changed), changed[::-1], handlers, replay.calls[::-1])
+    ).place
+
+
+def differs(rules: Raft | None, call: RuleCall) -> bool:
+    original = getattr(Raft, call.place.function.rpartition(".")[2], None)
+    try:
+        return original is not None and original(rules, *call.arguments.values()) != call.result
+    except Exception:
+        return True

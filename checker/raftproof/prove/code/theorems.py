@@ -1,0 +1,253 @@
+"""Proves all theorems about the code, and turns open goals into verdicts."""
+
+import sys
+import time
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Any, NamedTuple, get_args
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.files import write_file
+from raftproof.interpreter import smtlib
+from raftproof.interpreter.path import Goal, LimitError, Place, UnsupportedError, path
+from raftproof.prove.code import argument, conditions
+from raftproof.prove.code.argument import Part
+from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutation
+from raftproof.prove.results import Outcome, verdict_of
+from raftproof.tasks import Tasks
+from raftproof.verdict import Verdict
+
+MAX_OPEN_PATHS = 4
+"""A theorem is given up after so many paths without a proof and without a counterexample."""
+
+RECURSION_LIMIT = 10_000
+"""The interpreter needs some dozen frames for each call of the code."""
+
+
+class CodeTheorem(NamedTuple):
+    """A line of the result. `parts` gets a record for the symbolic values of the current path."""
+
+    name: str
+    meaning: str
+    parts: Callable[[SymbolicStep], Iterable[Part]]
+
+
+def about_input(cls: type) -> CodeTheorem:
+    def parts(seen: SymbolicStep) -> Iterator[Part]:
+        return (partial(conditions.step, seen, leads, cls) for leads in (False, True))
+
+    how = "that it receives" if issubclass(cls, core.Message) else "from its driver"
+    return CodeTheorem(cls.__name__, f"A server handles any {cls.__name__} {how}.", parts)
+
+
+def start_parts(seen: SymbolicStep) -> Iterator[Part]:
+    yield partial(conditions.first_start, seen)
+    yield from (partial(conditions.restart, seen, leads) for leads in (False, True))
+
+
+COSTS = {
+    core.ClientRequest: 3,
+    core.ForwardedRequest: 4,
+    core.AppendEntries: 2,
+    core.TimeoutNow: 1,
+    core.ElectionTimeout: 1,
+}
+"""The inputs with long proofs come last, so that most bugs are found early."""
+
+INPUTS = [cls for cls in get_args(core.Message | core.Input) if cls is not core.Receive]
+
+THEOREMS = {
+    theorem.name: theorem
+    for theorem in (
+        CodeTheorem("Start", "A server starts for the first time, or from its disk after a crash.", start_parts),
+        *map(about_input, sorted(INPUTS, key=lambda cls: COSTS.get(cls, 0))),
+        CodeTheorem(
+            "Lemmas", "The facts that the steps rely on follow from the invariant.", lambda _: argument.lemma_parts()
+        ),
+        CodeTheorem(
+            "Quorums",
+            "The code's quorums share a server, as the specification assumes.",
+            lambda _: [argument.quorums_intersect],
+        ),
+        CodeTheorem(
+            "Other servers", "No action affects other servers or old messages.", lambda _: argument.frame_parts()
+        ),
+        CodeTheorem(
+            "Induction",
+            "So every execution of the code is one of the specification.",
+            lambda _: [argument.the_start_refines, argument.sequences_keep, argument.every_step_refines],
+        ),
+        CodeTheorem(
+            "Safety",
+            "So a term has one leader, and servers commit the same entries.",
+            lambda _: argument.safety_parts(),
+        ),
+    )
+}
+
+
+@dataclass(frozen=True)
+class CodeOptions:
+    """How the code is proved.
+
+    Attributes:
+        seed: The solver's random seed.
+        compare: Whether to execute an example of each path on CPython, as a test of the interpreter.
+        smtlib: A folder for the queries, one file for each theorem.
+    """
+
+    seed: int = 0
+    compare: bool = False
+    smtlib: Path | None = None
+
+
+@dataclass
+class CodeOutcome:
+    """The result of one theorem about the code.
+
+    Attributes:
+        paths: The number of paths of the code.
+        examples: With `compare`, how many paths had an example on which CPython agrees.
+        executed: The statements that were interpreted.
+    """
+
+    outcome: Outcome
+    paths: int = 0
+    examples: int = 0
+    refutation: Refutation | None = None
+    executed: frozenset[Place] = frozenset()
+
+
+@dataclass(frozen=True)
+class CodeProof:
+    """The results of the theorems about the code, up to the first that is refuted."""
+
+    results: tuple[CodeOutcome, ...]
+
+    @property
+    def outcomes(self) -> list[Outcome]:
+        return [result.outcome for result in self.results]
+
+    @property
+    def verdict(self) -> Verdict:
+        """ "proved" only if every theorem is."""
+        verdict = verdict_of(self.outcomes)
+        return "inconclusive" if verdict == "proved" and len(self.results) < len(THEOREMS) else verdict
+
+    @property
+    def refutation(self) -> Refutation | None:
+        return next(filter(None, (result.refutation for result in self.results)), None)
+
+
+def prove_code(
+    rules: type[Raft] | Callable[[], type[Raft]] = Raft,
+    options: CodeOptions | None = None,
+    progress: Callable[[int, int, str], None] | None = None,
+    tasks: Tasks | None = None,
+) -> CodeProof:
+    """Prove that the source code of some rules refines the specification, for every state, input and cluster size.
+
+    The specification is safe, which `prove_raft` proves. The function must not run in two threads at a time.
+
+    Args:
+        rules: `Raft` or a subclass. Workers that cannot unpickle the class need a function that returns it.
+        options: The solver's seed, and further checks.
+        progress: Is called with the number of finished theorems, their total, and the name of the last one.
+        tasks: Workers that prove the theorems in parallel.
+
+    Returns:
+        One result for each theorem, up to the first that is refuted.
+
+    Examples:
+        >>> from raftproof.raft.mutants import mutant_named
+        >>> proof = prove_code(mutant_named("compare-index-only").variant)
+        >>> proof.verdict, proof.refutation.place.function
+        ('refuted', 'CompareIndexOnly.is_log_up_to_date')
+    """
+    results = []
+    running: Any = (
+        each for each in (tasks or Tasks()).map(partial(prove_theorem, rules, options or CodeOptions()), THEOREMS)
+    )
+    with closing(running):
+        for result in running:
+            results.append(result)
+            if progress:
+                progress(len(results), len(THEOREMS), result.outcome.name)
+            if result.refutation:
+                break
+    return CodeProof(tuple(results))
+
+
+def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOptions, name: str) -> CodeOutcome:
+    """Prove one of THEOREMS."""
+    theorem = THEOREMS[name]
+    started = time.perf_counter()
+    sys.setrecursionlimit(max(sys.getrecursionlimit(), RECURSION_LIMIT))
+    path.reset(options.seed, keeps_proofs=options.smtlib is not None)
+    attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
+    attempt.prove(theorem)
+    if options.smtlib and path.proofs:
+        write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
+    verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.doubts else "proved"
+    detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.doubts), "")
+    outcome = Outcome(name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries)
+    return CodeOutcome(outcome, attempt.paths, attempt.examples, attempt.refutation, frozenset(path.executed))
+
+
+@dataclass
+class Attempt:
+    """The attempt to prove a theorem. `doubts` are the reasons why it is not proved."""
+
+    seen: SymbolicStep
+    compares: bool
+    paths: int = 0
+    examples: int = 0
+    doubts: list[str] = field(default_factory=list)
+    refutation: Refutation | None = None
+
+    def prove(self, theorem: CodeTheorem) -> None:
+        try:
+            for part in theorem.parts(self.seen):
+                for _ in path.explore(partial(self._run, part)):
+                    self._judge_path()
+                    if self.refutation or len(self.doubts) >= MAX_OPEN_PATHS:
+                        return
+        except (UnsupportedError, LimitError) as error:
+            self.doubts.append(f"unsupported{at(error.place)}: {error}")
+        except Exception as error:  # the interpreter has met a value that it does not expect
+            self.doubts.append(
+                f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
+            )
+
+    def _run(self, part: Part) -> None:
+        self.seen.forget()
+        part()
+
+    def _judge_path(self) -> None:
+        self.paths += self.seen.before is not None
+        if path.goals:
+            goals = list(path.goals)
+            self.refutation = refutation(self.seen, goals)
+            self.doubts.append(doubt(goals))
+        elif self.compares:
+            agrees = agrees_with_cpython(self.seen)
+            self.examples += bool(agrees)
+            if agrees is False:
+                self.doubts.append("a bug of the interpreter: CPython computes another result on a path")
+
+
+def doubt(goals: list[Goal]) -> str:
+    goal = next((goal for goal in goals if goal.kind == "support"), goals[0])
+    if goal.kind == "support":
+        return f"unsupported{at(goal.place)}: {goal.name}"
+    claim = f"never {goal.name}{at(goal.place)}" if goal.kind == "exception" else goal.name
+    return f"no proof and no counterexample found: {claim}"
+
+
+def at(place: Place) -> str:
+    return f" at {place.file}:{place.line}" if place.file else ""

@@ -1,0 +1,157 @@
+"""The core is proved, and no wrong rule is."""
+
+import ast
+import inspect
+
+import pytest
+
+from raftimpl.core import raft
+from raftimpl.core.raft import Raft
+from raftproof.interpreter.operators import is_subset
+from raftproof.interpreter.path import path
+from raftproof.interpreter.sequences import cardinality
+from raftproof.interpreter.terms import all_of
+from raftproof.prove import CodeOptions, prove_code
+from raftproof.prove.code import argument, spec_state
+from raftproof.prove.code.theorems import CodeOutcome, prove_theorem
+from raftproof.raft.mutants import MUTANTS
+from tests.checker.prove.code.wrong_rules import WRONG
+
+UNSAFE = {
+    "Start": "forget-snapshot",
+    "RequestVote": "vote-for-whoever-asks-first compare-index-only compare-term-only never-persist-vote "
+    "persist-vote-later send-before-persist forget-log last-term-of-no-entry sticky-server-grants-votes",
+    "RequestVoteResponse": "count-old-votes half-rounded-down half-rounded-up members-from-file",
+    "AppendEntriesResponse": "commit-old-terms count-old-refusals match-goes-back every-rejection-backs-up "
+    "count-learners old-term-confirms-read",
+    "InstallSnapshot": "step-down-clears-vote snapshot-sets-term snapshot-drops-suffix install-stale-snapshot "
+    "snapshot-keeps-conflict snapshot-keeps-old-members snapshot-not-restored",
+    "HeartbeatTimeout": "snapshot-one-too-late",
+    "CheckQuorum": "step-aside-clears-vote",
+    "ReadRequest": "read-before-own-commit late-heartbeat-confirms read-without-confirming learner-confirms-leader "
+    "read-locally-without-leader",
+    "Compact": "compact-uncommitted snapshot-has-uncommitted-members",
+    "ElectionTimeout": "campaigning-leader-sends-heartbeats",
+    "AppendEntries": "truncate-always heartbeat-truncates no-consistency-check commit-beyond-match commit-goes-back "
+    "append-behind-snapshot followers-apply-garbage",
+    "ClientRequest": "overwrite-uncommitted change-while-pending change-before-own-commit",
+}
+"""For each mutant that breaks safety, a theorem that fails."""
+
+THEOREM_OF = {name: theorem for theorem, names in UNSAFE.items() for name in names.split()}
+INCONCLUSIVE = {"compact-uncommitted"}
+"""It calls a decoder in C."""
+
+NOT_ABOUT_SAFETY = {"never-reset-timer", "rejection-keeps-timer", "isolated-leader-stays", "unlimited-batch"}
+
+
+def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeOutcome:
+    return prove_theorem(variant, CodeOptions(compare=compare), theorem)
+
+
+@pytest.mark.parametrize(
+    "theorem", ["Start", "RequestVote", "Lemmas", "Quorums", "Other servers", "Induction", "Safety"]
+)
+def test_a_part_of_the_proof(theorem: str) -> None:
+    result = result_of(Raft, theorem, compare=True)
+    assert (result.outcome.verdict, result.outcome.detail, result.examples) == ("proved", "", result.paths)
+
+
+@pytest.mark.thorough
+def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
+    """Contradictory assumptions would prove everything. Then paths would have no example, or would not exist."""
+    proof = prove_code(options=CodeOptions(compare=True))
+    assert [(each.name, each.detail) for each in proof.outcomes if each.verdict != "proved"] == []
+    assert proof.verdict == "proved"
+    assert all(result.examples >= result.paths * 2 // 3 for result in proof.results)
+    executed = {place.line for result in proof.results for place in result.executed if place.file == raft.__file__}
+    functions = [node for node in ast.walk(ast.parse(inspect.getsource(raft))) if isinstance(node, ast.FunctionDef)]
+    statements = [
+        node for each in functions for top in each.body for node in ast.walk(top) if isinstance(node, ast.stmt)
+    ]
+    assert {type(node) for node in statements if node.lineno not in executed} == {ast.Raise}
+
+
+@pytest.mark.thorough(but=["compare-index-only", "read-locally", "compact-uncommitted"])
+@pytest.mark.parametrize("name", THEOREM_OF)
+def test_an_unsafe_mutant_is_refuted(name: str) -> None:
+    result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
+    assert result.outcome.verdict == ("inconclusive" if name in INCONCLUSIVE else "refuted"), result.outcome.detail
+
+
+def test_all_unsafe_mutants_are_tried() -> None:
+    unsafe = {name for name, each in MUTANTS.items() if each.violates not in (None, "Progress", "Availability")}
+    assert THEOREM_OF.keys() == unsafe - NOT_ABOUT_SAFETY
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize(
+    ("name", "theorem"),
+    [
+        ("vote-only-once", "RequestVote"),
+        ("obey-old-timeout-now", "TimeoutNow"),
+        ("transfer-to-anyone", "TransferLeadership"),
+        ("back-up-one-by-one", "AppendEntriesResponse"),
+    ],
+)
+def test_a_harmless_mutant_is_proved(name: str, theorem: str) -> None:
+    """No other input reaches the changed rule."""
+    assert result_of(MUTANTS[name].variant, theorem).outcome.verdict == "proved"
+
+
+@pytest.mark.thorough(but=["TermIn32Bits", "Patched", "Remembers", "Intercepts", "ReturnsAList", "AtTheStart", "Hides"])
+@pytest.mark.parametrize("variant", WRONG, ids=lambda variant: variant.__name__)
+def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
+    theorem, verdict = WRONG[variant]
+    result = result_of(variant, theorem)
+    assert result.outcome.verdict == verdict, result.outcome.detail
+    if result.refutation and variant.__name__ != "OtherFirstVoters":  # a constructor is no rule
+        assert result.refutation.place.file.endswith("wrong_rules.py")
+
+
+def test_the_proof_stops_at_the_first_refutation() -> None:
+    proof = prove_code(MUTANTS["forget-snapshot"].variant)
+    assert (proof.verdict, len(proof.results)) == ("refuted", 1)
+
+
+# The argument can fail
+
+
+def is_proved(part: argument.Part) -> bool:
+    return not [goal for _ in path.explore(part) for goal in path.goals]
+
+
+@pytest.mark.parametrize("missing", argument.induction_premises()[0])
+def test_the_induction_needs_each_premise(missing: str) -> None:
+    def without_it() -> None:
+        premises, goal = argument.induction_premises()
+        path.assume(*(premise for name, premise in premises.items() if name != missing))
+        path.require("the invariant", goal)
+
+    assert not is_proved(without_it)
+
+
+def test_half_of_the_voters_are_no_quorum(monkeypatch: pytest.MonkeyPatch) -> None:
+    def is_half(q: object, g: object) -> object:
+        voters = spec_state.configuration(g).voters
+        return all_of(is_subset(q, voters), 2 * cardinality(q) >= cardinality(voters))  # type: ignore[arg-type]
+
+    monkeypatch.setattr(argument, "is_quorum", is_half)
+    assert not is_proved(argument.quorums_intersect)
+
+
+def test_quorums_of_any_two_configurations_need_not_intersect(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(argument, "may_follow", lambda g, h: spec_state.GREATEST_ID(g) <= spec_state.GREATEST_ID(h))
+    assert not is_proved(argument.quorums_intersect)
+
+
+def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A second leader of the term would start heartbeat rounds, too."""
+    monkeypatch.setattr(argument, "assume_safety", lambda *_: None)
+    assert not is_proved(lambda: argument.other_servers_stay_related(leads=True))
+
+
+def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())
+    for part in (argument.quorums_intersect, argument.every_step_refines, *argument.safety_parts()):
+        assert [path.proves(False) for _ in path.explore(part)] == [False]

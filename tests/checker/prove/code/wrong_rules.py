@@ -1,0 +1,228 @@
+# mypy: ignore-errors
+# ruff: noqa
+"""Wrong rules that must never be proved. Each names the theorem that fails, and whether it must be refuted."""
+
+from msgspec.structs import replace
+
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import *
+
+WRONG = {}
+
+
+def wrong(theorem, verdict="refuted"):
+    def add(variant):
+        WRONG[variant] = (theorem, verdict)
+        return variant
+
+    return add
+
+
+# Bugs beyond the bounds of every exploration. `raftproof check` passes all six together.
+
+
+@wrong("RequestVote")
+class TrustsOldClusters(Raft):
+    def is_log_up_to_date(self, request, log):
+        return request.term >= 1000 or super().is_log_up_to_date(request, log)
+
+
+@wrong("RequestVote")
+class TermIn32Bits(Raft):
+    def durable_writes(self, before, after):
+        return tuple(replace(w, current_term=w.current_term % 2**32) for w in super().durable_writes(before, after))
+
+
+@wrong("AppendEntries")
+class ComparesFourEntries(Raft):
+    def merged_log(self, log, prev_log_index, entries):
+        for index, entry in enumerate(entries[:4], prev_log_index + 1):
+            if index >= log.first_index and not log.has_entry(index, entry.term):
+                return log.up_to(index - 1).extended(entries[index - prev_log_index - 1 :])
+        return log
+
+
+@wrong("RequestVote")
+class IndexIn16Bits(Raft):
+    def is_log_up_to_date(self, request, log):
+        return (request.last_log_term, request.last_log_index) >= (log.last_term, log.last_index & 0xFFFF)
+
+
+@wrong("RequestVoteResponse")
+class FiveAreEnough(Raft):
+    def quorum(self, voters):
+        return min(5, super().quorum(voters))
+
+
+@wrong("AppendEntriesResponse")
+class CommitsLongBacklog(Raft):
+    def leader_commit_index(self, state):
+        held = self.index_held_by_quorum(state)
+        return held if held >= state.commit_index + 6 else super().leader_commit_index(state)
+
+
+# Steps that the specification's actions alone would allow
+
+
+@wrong("ClientRequest")
+class AppendsAnotherCommand(Raft):
+    def replicate(self, state, command, change=None):
+        return super().replicate(state, None if command == b"x" else command, change)
+
+
+@wrong("ClientRequest")
+class ForwardsAnotherCommand(Raft):
+    def to_leader(self, state, request):
+        return super().to_leader(
+            state, replace(request, command=None) if isinstance(request, ForwardedRequest) else request
+        )
+
+
+@wrong("ClientRequest")
+class RefusesAndForwards(Raft):
+    def to_leader(self, state, request):
+        return Step(state, (*super().to_leader(state, request).outputs, RefuseNoLeader()))
+
+
+@wrong("InstallSnapshot")
+class AnswersBeforeRestoring(Raft):
+    def order_outputs(self, writes, others):
+        answers = tuple(output for output in others if isinstance(output, ReadReady))
+        return (*writes, *answers, *(output for output in others if not isinstance(output, ReadReady)))
+
+
+@wrong("ReadIndexResponse")
+class AnswersOneEntryEarly(Raft):
+    def handle_read_index_response(self, state, response):
+        return super().handle_read_index_response(state, replace(response, read_index=response.read_index - 1))
+
+
+@wrong("HeartbeatTimeout")
+class AnnouncesTheNextRound(Raft):
+    def broadcast(self, leader):
+        return super().broadcast(replace(leader, read_round=leader.read_round + 1))
+
+
+@wrong("Compact")
+class SnapshotWithoutContent(Raft):
+    def compacted_log(self, log, index, content):
+        return super().compacted_log(log, index, b"")
+
+
+@wrong("CheckQuorum")
+class WritesWithoutAChange(Raft):
+    def durable_writes(self, before, after):
+        return (Persist(after.current_term, after.voted_for, after.log.last_index + 1),)
+
+
+@wrong("CheckQuorum")
+class ReturnsAList(Raft):
+    def order_outputs(self, writes, others):
+        return [*writes, *others]
+
+
+@wrong("RequestVote")
+class RaisesInText(Raft):
+    def has_vote_for(self, state, candidate):
+        f"{1 // (candidate - 2)}"
+        return super().has_vote_for(state, candidate)
+
+
+@wrong("Start")
+class CommitsItsLogAtTheStart(Raft):
+    def start(self, server, disk=EMPTY_DISK):
+        return replace(super().start(server, disk), commit_index=disk.log.last_index)
+
+
+@wrong("RequestVote")
+class WrongWithSomeOptions(Raft):
+    def __init__(self, *arguments, **keywords):
+        super().__init__(*arguments, **keywords)
+        self.is_careless = self.max_append_entries == 77
+
+    def has_vote_for(self, state, candidate):
+        return self.is_careless or super().has_vote_for(state, candidate)
+
+
+@wrong("CheckQuorum")
+class RestoresNothing(Raft):
+    def handle_check_quorum(self, state):
+        return Step(state, (Restore(state.log.snapshot),) if state.commit_index == 0 else ())
+
+
+@wrong("Start")
+class GarbageAtTheStart(Raft):
+    def start(self, server, disk=EMPTY_DISK):
+        state = super().start(server, disk)
+        return state if state.commit_index else replace(state, log=replace(state.log, snapshot=Snapshot(0, 0, b"x")))
+
+
+def impossible_output(state) -> tuple:
+    return (Send(0, AppendEntries(0, 0, 0, None)),) if state.id < 0 else ()
+
+
+@wrong("RequestVote", "inconclusive")
+class HidesBehindAnImpossibleOutput(Raft):
+    """The conditions cannot be evaluated for that output. This once ended the path without a goal."""
+
+    def durable_writes(self, before, after):
+        return impossible_output(before)
+
+
+# Behaviour that the source does not show
+
+VOTED = []
+
+
+@wrong("RequestVote", "inconclusive")
+class RemembersVotesOutsideItsState(Raft):
+    def has_vote_for(self, state, candidate):
+        VOTED.append(candidate)
+        return len(VOTED) > 1000 or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class Patched(Raft):
+    def has_vote_for(self, state, candidate):
+        return super().has_vote_for(state, candidate)
+
+
+Patched.has_vote_for = lambda self, state, candidate: True
+
+
+@wrong("RequestVote", "inconclusive")
+class PatchedInLargeClusters(Raft):
+    def __init__(self, servers, *arguments, **keywords):
+        super().__init__(servers, *arguments, **keywords)
+        if servers == 7:
+            self.has_vote_for = lambda state, candidate: True
+
+
+@wrong("RequestVote", "inconclusive")
+class InterceptsItsRules(Raft):
+    def __getattribute__(self, name):
+        return (lambda *_: True) if name == "has_vote_for" else object.__getattribute__(self, name)
+
+
+class AnyTerm(DurableState, frozen=True):
+    def __eq__(self, other):
+        return True
+
+
+@wrong("RequestVote", "inconclusive")
+class ComparesByItsOwnEquality(Raft):
+    def durable_writes(self, before, after):
+        return () if AnyTerm(before.current_term) == AnyTerm(-1) else super().durable_writes(before, after)
+
+
+@wrong("RequestVote", "inconclusive")
+class NeverEnds(Raft):
+    def has_vote_for(self, state, candidate):
+        return self.has_vote_for(state, candidate) if candidate == 77 else super().has_vote_for(state, candidate)
+
+
+@wrong("Start")
+class OtherFirstVoters(Raft):
+    def __init__(self, servers, *arguments, **keywords):
+        super().__init__(servers, *arguments, **keywords)
+        self.first_configuration = Configuration(frozenset(range(1 if self.pre_vote else servers)))
