@@ -41,6 +41,7 @@ ATTEMPTS: tuple[dict[str, Any], ...] = (
     {"rlimit": 800_000},
     {"rlimit": 1_500_000, "relevancy": 0},
     {"rlimit": 1_500_000, "mbqi": True},
+    {"rlimit": 4_000_000, "random_seed": 1_000},
 )
 """The options of further attempts at a goal, each with a new solver."""
 

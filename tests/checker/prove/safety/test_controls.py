@@ -14,6 +14,7 @@ from raftspec.logic import Proposition
 from raftspec.logic.evaluator import Evaluator
 from raftspec.proof import RAFT
 from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant
+from tests.checker.prove.safety.controls.scripts import MORE
 from tests.conftest import THOROUGH
 
 HARMFUL = [mutant for mutant in MUTANTS if mutant.breaks]
@@ -28,7 +29,8 @@ def sizes_of(mutant: Mutant) -> Sequence[UniverseSize]:
     """Return the universes in which a counterexample is searched for."""
     configurations = mutant.configurations
     if not configurations:
-        return (*SMALL, UniverseSize(2, 4))  # one counterexample needs numbers up to 4
+        # One counterexample needs numbers up to 4, and one a cluster that grows.
+        return (*SMALL, UniverseSize(2, 4), UniverseSize(3, 4, 1, 4, MORE))
     return [
         UniverseSize(len(frozenset().union(*configurations[-1])), numbers, 1, 4, configurations) for numbers in (2, 3)
     ]
