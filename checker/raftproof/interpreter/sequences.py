@@ -45,7 +45,7 @@ from raftproof.interpreter.values import (
 )
 
 MAX_SUMMED_ITEMS = 8
-"""Examples know the value of a sum with at most so many items."""
+"""Examples know the value of a sum with at most this number of items."""
 
 
 def truth(value: Value) -> Term:

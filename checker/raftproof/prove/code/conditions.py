@@ -61,7 +61,7 @@ MESSAGES: tuple[type, ...] = get_args(core.Message)
 
 @dataclass
 class SymbolicStep:
-    """The values of the current path, as far as it has come. `given` is None for a start."""
+    """The values that the current path has computed. `given` is None for a start."""
 
     variant: type[Raft]
     before: Record | None = None

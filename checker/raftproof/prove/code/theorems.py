@@ -23,7 +23,7 @@ from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict
 
 MAX_OPEN_PATHS = 4
-"""A theorem is given up after so many paths without a proof and without a counterexample."""
+"""A theorem is given up after this number of paths without a proof and without a counterexample."""
 
 RECURSION_LIMIT = 10_000
 """The interpreter needs some dozen frames for each call of the code."""
