@@ -7,7 +7,7 @@ Integers, tuples and sets have no bound, and loops need no written invariant. Co
 - `source`: checks that functions and classes are what their source code says.
 - `values`: records, unions, sets and sequences. `sequences` and `operators`: Python's operations on them.
 - `conversion`: symbolic values for real values and for types.
-- `library`: built-in functions. `loops`: variables in loops of any length.
+- `built_ins`: built-in functions. `loops`: variables in loops of any length.
 - `expressions`, `statements` and `calls`: the syntax. Start with `calls.Interpreter`.
 - `examples` finds real values on a path, and `smtlib` exports queries. No proof depends on these two.
 """

@@ -9,10 +9,10 @@ from functools import cache, lru_cache, partial
 from types import FunctionType, ModuleType
 from typing import Any
 
+from raftproof.interpreter.built_ins import CALLBACKS, FUNCTIONS, METHODS, replaced, type_of
 from raftproof.interpreter.conversion import field_names, lifted
 from raftproof.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
-from raftproof.interpreter.library import CALLBACKS, FUNCTIONS, METHODS, replaced, type_of
-from raftproof.interpreter.path import LimitError, Place, UnsupportedError, path
+from raftproof.interpreter.path import Place, TooComplexError, UnsupportedError, path
 from raftproof.interpreter.source import binds, class_member, definition_of, global_value, inside, require_plain
 from raftproof.interpreter.statements import Frame
 from raftproof.interpreter.values import Record, Union, Value, explicit, kind_name, split
@@ -30,7 +30,7 @@ class Method(Callee):
 
 @dataclass(eq=False)
 class BuiltInMethod(Callee):
-    """A model from `library` with its first argument."""
+    """A model from `built_ins` with its first argument."""
 
     model: Callable[..., Value]
 
@@ -76,7 +76,7 @@ class Interpreter:
 
     def _run(self, frame: Frame, variables: Variables) -> Value:
         if self._depth >= MAX_CALL_DEPTH:
-            raise LimitError(f"calls that are nested more than {MAX_CALL_DEPTH} deep")
+            raise TooComplexError(f"calls that are nested more than {MAX_CALL_DEPTH} deep")
         place = path.place
         code = frame.function.__code__
         path.place = Place(code.co_filename, frame.node.lineno, code.co_qualname)

@@ -8,8 +8,8 @@ from functools import cache
 from types import FunctionType, GeneratorType, GenericAlias
 from typing import Any, Protocol
 
+from raftproof.interpreter.built_ins import as_key, looked_up
 from raftproof.interpreter.conversion import lifted
-from raftproof.interpreter.library import as_key, looked_up
 from raftproof.interpreter.loops import assigned_value
 from raftproof.interpreter.operators import as_set, compared, computed
 from raftproof.interpreter.path import UnsupportedError, path

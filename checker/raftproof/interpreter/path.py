@@ -94,7 +94,7 @@ class UnsupportedError(Exception):
         self.place = path.place
 
 
-class LimitError(Exception):
+class TooComplexError(Exception):
     """The code has too many paths, statements or nested calls. Unlike an unsupported branch, this ends the search."""
 
     def __init__(self, limit: str) -> None:
@@ -180,7 +180,7 @@ class Path:
             yield
             if not self._waiting:
                 return
-        raise LimitError(f"more than {MAX_PATHS:,} paths")
+        raise TooComplexError(f"more than {MAX_PATHS:,} paths")
 
     @property
     def may_fork(self) -> bool:
@@ -244,7 +244,7 @@ class Path:
         self.executed.add(place)
         self._statement_count += 1
         if self._statement_count > MAX_STATEMENTS:
-            raise LimitError(f"more than {MAX_STATEMENTS:,} statements on one path")
+            raise TooComplexError(f"more than {MAX_STATEMENTS:,} statements on one path")
 
     # Symbols and facts
 

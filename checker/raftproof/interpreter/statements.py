@@ -11,8 +11,8 @@ from types import GeneratorType
 from typing import NamedTuple
 
 from raftproof.interpreter import loops
+from raftproof.interpreter.built_ins import is_instance, range_of
 from raftproof.interpreter.expressions import Evaluator, Variables, captured_names, eager, is_lazy
-from raftproof.interpreter.library import is_instance, range_of
 from raftproof.interpreter.operators import as_set, computed, equal, identical, integer
 from raftproof.interpreter.path import Choice, Place, UnsupportedError, path
 from raftproof.interpreter.sequences import before, first_position, greater, lesser

@@ -50,7 +50,7 @@ from raftspec.logic import BOOLEAN, Kind, Variable
 from raftspec.logic.well_formed import faults
 from raftspec.proof import RAFT
 
-Part = Callable[[], None]
+ProofPart = Callable[[], None]
 """A part of a proof. It starts without facts, and requires its goals of the current path."""
 
 OTHER = z3.Int("other")
@@ -64,7 +64,7 @@ def assume_safety(spec: SpecState, *wanted: properties.RaftProperty) -> None:
 # The lemmas
 
 
-def lemma_parts() -> Iterator[Part]:
+def lemma_parts() -> Iterator[ProofPart]:
     encoding = Encoding(lemmas.EXTENDED, Symbolic())
     yield history_changes_no_behaviour
     for obligation in lemmas.lemma_obligations():
@@ -190,7 +190,7 @@ def outputs_only_add_messages() -> None:
             path.require(f"{name} only adds to {function.name}", stays)
 
 
-def frame_parts() -> Iterator[Part]:
+def frame_parts() -> Iterator[ProofPart]:
     yield from (partial(other_servers_stay_related, leads) for leads in (False, True))
     yield from (partial(messages_stay_justified, cls) for cls in MESSAGES)
     yield confirmed_reads_stay_confirmed
@@ -301,6 +301,6 @@ def same_committed_entries(leading: tuple[bool, ...]) -> None:
     path.require(properties.STATE_MACHINE_SAFETY.name, equal(*entries))
 
 
-def safety_parts() -> Iterator[Part]:
+def safety_parts() -> Iterator[ProofPart]:
     yield one_leader_a_term
     yield from (partial(same_committed_entries, each) for each in product((False, True), repeat=2))

@@ -13,9 +13,9 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.files import write_file
 from raftproof.interpreter import smtlib
-from raftproof.interpreter.path import Goal, LimitError, Place, UnsupportedError, path
+from raftproof.interpreter.path import Goal, Place, TooComplexError, UnsupportedError, path
 from raftproof.prove.code import argument, conditions
-from raftproof.prove.code.argument import Part
+from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
 from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutation
 from raftproof.prove.results import Outcome, verdict_of
@@ -34,18 +34,18 @@ class CodeTheorem(NamedTuple):
 
     name: str
     meaning: str
-    parts: Callable[[SymbolicStep], Iterable[Part]]
+    parts: Callable[[SymbolicStep], Iterable[ProofPart]]
 
 
 def about_input(cls: type) -> CodeTheorem:
-    def parts(seen: SymbolicStep) -> Iterator[Part]:
+    def parts(seen: SymbolicStep) -> Iterator[ProofPart]:
         return (partial(conditions.step, seen, leads, cls) for leads in (False, True))
 
     how = "that it receives" if issubclass(cls, core.Message) else "from its driver"
     return CodeTheorem(cls.__name__, f"A server handles any {cls.__name__} {how}.", parts)
 
 
-def start_parts(seen: SymbolicStep) -> Iterator[Part]:
+def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
     yield partial(conditions.first_start, seen)
     yield from (partial(conditions.restart, seen, leads) for leads in (False, True))
 
@@ -217,14 +217,14 @@ class Attempt:
                     self._judge_path()
                     if self.refutation or len(self.doubts) >= MAX_OPEN_PATHS:
                         return
-        except (UnsupportedError, LimitError) as error:
+        except (UnsupportedError, TooComplexError) as error:
             self.doubts.append(f"unsupported{at(error.place)}: {error}")
         except Exception as error:  # the interpreter has met a value that it does not expect
             self.doubts.append(
                 f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
             )
 
-    def _run(self, part: Part) -> None:
+    def _run(self, part: ProofPart) -> None:
         self.seen.forget()
         part()
 

@@ -117,7 +117,7 @@ def test_the_proof_stops_at_the_first_refutation() -> None:
 # The argument can fail
 
 
-def is_proved(part: argument.Part) -> bool:
+def is_proved(part: argument.ProofPart) -> bool:
     return not [goal for _ in path.explore(part) for goal in path.goals]
 
 
