@@ -141,7 +141,7 @@ def running_names(loop: ast.For, variables: dict[Any, Value]) -> list[str]:
 
 
 class RunningNumber:
-    """A number that each round computes from the round before. A proof must succeed whatever its values are."""
+    """A number that each round computes from the round before. A proof must succeed for all its values."""
 
     def __init__(self, part: Part, start: Term) -> None:
         if not Items([part]).is_dense:

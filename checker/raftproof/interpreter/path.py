@@ -261,7 +261,7 @@ class Path:
     ) -> Term:
         """Return a symbol for a value that depends only on some terms, in which `variable` is bound.
 
-        A value that satisfies the laws must exist in every state, whatever the guards are.
+        A value that satisfies the laws must exist in every state, also where the guards are false.
         """
         parts = [as_z3(substitute(term, variable, HOLE)) for term in terms]
         key = (stem, *(part.get_id() for part in parts))

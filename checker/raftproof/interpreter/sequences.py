@@ -187,7 +187,7 @@ def length(value: Value) -> Term:
 
 
 def total(part: Part) -> Term:
-    """Return the sum of the items. Unless it counts items, a proof must succeed whatever the sum is."""
+    """Return the sum of the items. Unless it counts items, a proof must succeed for every sum."""
     if not isinstance(part.item, Union) and kind(part.item) is bool:
         return count(replace(part, keep=all_of(part.keep, part.item)))
     item = number(part.item)

@@ -17,7 +17,7 @@ BOOL = z3.BoolSort()
 CONTEXT = INT.ctx
 
 HOLE = z3.Int("hole")
-"""Replaces a bound variable, to compare terms whatever its name is."""
+"""Replaces a bound variable, so that its name does not matter when terms are compared."""
 
 FINITE_SET = z3.DeclareSort("FiniteSet")
 HAS = z3.Function("has", FINITE_SET, INT, BOOL)

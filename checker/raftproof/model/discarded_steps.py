@@ -18,7 +18,7 @@ from raftproof.model.process import Step
 
 
 class Call(NamedTuple):
-    """A call in a function. `callee` is None if the source does not tell what is called."""
+    """A call in a function. `callee` is None if the source does not name the function."""
 
     callee: object
     line: int

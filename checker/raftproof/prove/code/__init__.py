@@ -5,7 +5,7 @@
 - `relation`: when a server's state and a message agree with such a state.
 - `assumptions`: any related state, and any input.
 - `explanation`: proposes the actions that a step consists of. It need not be trusted.
-- `conditions`: what is proved of each step.
+- `conditions`: the theorem about one step.
 - `argument`: from single steps to all executions.
 - `replay`: small examples, executed on CPython. `theorems` runs everything.
 """

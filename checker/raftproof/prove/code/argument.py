@@ -240,7 +240,7 @@ def is_refined(spec: Term, servers: Callable[[Term], Term], is_sent: Callable[[T
 
 
 def induction_premises() -> tuple[dict[str, Term], Term]:
-    """Return what is known of a step or a restart of SERVER, and the invariant after it."""
+    """Return the premises about a step or a restart of SERVER, and the invariant after it."""
     before, after = z3.Consts("before after", SPEC)
     servers = z3.Function("state_of", INT, LOCAL)
     is_sent = z3.Function("is_sent", INPUT, BOOL)

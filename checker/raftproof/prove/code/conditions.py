@@ -1,4 +1,4 @@
-"""The theorem about one step: what is required of its result, on every path of the code.
+"""The theorem about one step: the conditions on its result, on every path of the code.
 
 From a state that is related to one of the specification, and for any input:
 
@@ -7,7 +7,7 @@ From a state that is related to one of the specification, and for any input:
 - each message that it sends and each read that it answers is justified by these actions;
 - a change of term, vote or log is written first, and completely;
 - the state machine gets exactly the newly committed entries, in order;
-- a leader appends, and a follower forwards, only what a client has requested.
+- a leader appends, and a follower forwards, only a client's request.
 """
 
 import ast
