@@ -65,6 +65,10 @@ def calls_of(function: FunctionType, process: object) -> Iterator[Call]:
     names["self"] = process
     for path, line, is_discarded in written_calls(code):
         callee = names.get(path[0])
+        if path[0] == "super()" and names.get("__class__") in type(process).__mro__:
+            classes = type(process).__mro__
+            later = classes[classes.index(names["__class__"]) + 1 :]
+            callee = next((cls for cls in later if path[-1] in vars(cls)), None)
         for attribute in path[1:]:
             look_up = getattr if inspect.ismodule(callee) else inspect.getattr_static  # run no property
             callee = look_up(callee, attribute, None)

@@ -53,7 +53,12 @@ class Method(Counter):
         self.tick(count)
 
 
-@pytest.mark.parametrize("process", [Literal, Alias, OfTheModule, Function, Method])
+class Inherited(Counter):
+    def step(self, count: int, input: str) -> None:
+        super().tick(count)
+
+
+@pytest.mark.parametrize("process", [Literal, Alias, OfTheModule, Function, Method, Inherited])
 def test_a_discarded_step_is_an_error_with_its_line(process: type[Literal]) -> None:
     line = process.step.__code__.co_firstlineno + 1
     with pytest.raises(ModelError, match=rf"steps.py:{line}: {process.__name__}.step creates a Step and discards it"):
