@@ -111,7 +111,8 @@ class Evaluator:
             return assigned_value(name, variables[name])
         if name in bound_names(definition_of(self.function)) or name == "__class__":
             raise UnsupportedError(f"a variable that may have no value ({name})")
-        return lifted(global_value(ChainMap(self.function.__globals__, self.function.__builtins__), name))  # type: ignore[attr-defined]
+        function: Any = self.function  # mypy does not always know `__builtins__`
+        return lifted(global_value(ChainMap(function.__globals__, function.__builtins__), name))
 
     def bind(self, target: ast.expr, value: Value, variables: Variables) -> Variables:
         """Return the variables after an assignment to a name, or to a tuple of targets."""
