@@ -58,8 +58,11 @@ class Tasks:
     shares_memory = True
     """Whether all tasks run on this machine."""
 
-    def map(self, function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
-        """Yield the results in order. There may be endless items. Raises WorkerLostError."""
+    def map(self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
+        """Yield the results in order. There may be endless items. Raises WorkerLostError.
+
+        With `in_new_process`, a worker gets only one task.
+        """
         return map(function, items)
 
     def completed(self, function: Callable[[T], R], items: Iterable[T], width: int) -> Iterator[tuple[T, R | None]]:
@@ -76,8 +79,8 @@ class RemoteTasks(Tasks):
     def _cancel_all(self) -> None:
         raise NotImplementedError
 
-    def map(self, function: Callable[[T], R], items: Iterable[T]) -> Iterator[R]:
-        futures = (self._submit(function, item, in_new_process=False) for item in items)
+    def map(self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
+        futures = (self._submit(function, item, in_new_process) for item in items)
         try:
             waiting = deque(islice(futures, TASKS_AHEAD * self.width))
             while waiting:

@@ -81,7 +81,6 @@ COMMANDS = {
     "lockstep": "judge lockstep --rules=raftimpl.core.raft:Raft --seed=1 --seeds=3 --steps=200",
     "mutants": "mutants half-rounded-down forget-log",
     "prove": "prove raft",
-    "prove code": "prove code --mutant=forget-snapshot",
 }
 
 
@@ -90,6 +89,16 @@ COMMANDS = {
 @pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
 def test_ray_changes_no_result(command: str) -> None:
     assert result(*command.split(), "--ray=local:2") == result(*command.split())
+
+
+@NEEDS_RAY
+@pytest.mark.thorough
+def test_ray_changes_only_the_example_of_a_refutation() -> None:
+    """Which of many examples Z3 finds depends on the terms that its process has made before."""
+    proofs = [result("prove", "code", "--mutant=forget-snapshot", each) for each in ("--ray=local:2", "--workers=2")]
+    for proof in proofs:
+        proof["refutation"].update(options=None, state=None, result=None)
+    assert proofs[0] == proofs[1]
 
 
 @pytest.mark.parametrize(

@@ -100,6 +100,14 @@ class Interpretation:
         return True
 
 
+def raises(function: Callable[..., Any], arguments: tuple[Any, ...]) -> bool:
+    try:
+        function(*arguments)
+    except Exception:
+        return True
+    return False
+
+
 @pytest.fixture(autouse=True)
 def without_long_attempts(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())  # most goals here are false
@@ -119,7 +127,9 @@ def test_the_result_is_that_of_cpython(function: Callable[..., Any]) -> None:
     for forks in {False, has_conditions}:
         interpretation = Interpretation(function, forks)
         taken = [[interpretation.is_on_path(search, each) for each in drawn] for search in interpretation.paths()]
-        assert [sum(paths) for paths in zip(*taken, strict=True)] == [1] * len(drawn)
+        for arguments, *paths in zip(drawn, *taken, strict=True):
+            # After an error, the interpreter goes on with any value, and so may take several paths.
+            assert sum(paths) == 1 or (any(paths) and raises(function, arguments)), arguments
 
 
 @pytest.mark.parametrize("function", functions_of(refused))

@@ -170,9 +170,9 @@ def prove_code(
         ('refuted', 'CompareIndexOnly.is_log_up_to_date')
     """
     results = []
-    running: Any = (
-        each for each in (tasks or Tasks()).map(partial(prove_theorem, rules, options or CodeOptions()), THEOREMS)
-    )
+    prove = partial(prove_theorem, rules, options or CodeOptions())
+    # Z3's search depends on the terms that its process has made before, and so would depend on which worker is free.
+    running: Any = (each for each in (tasks or Tasks()).map(prove, THEOREMS, in_new_process=True))
     with closing(running):
         for result in running:
             results.append(result)
