@@ -50,6 +50,10 @@ MAX_STATEMENTS = 50_000
 """The most paths of one exploration, and the most statements that one path executes."""
 
 
+Query = tuple[Term, ...]
+"""Assertions for the solver."""
+
+
 class Effort(enum.IntEnum):
     """How hard the solver tries: with QUESTION_RLIMIT, with GOAL_RLIMIT, or then also with ATTEMPTS."""
 
@@ -127,7 +131,7 @@ class Path:
         guards: The conditions of the enclosing branches that are merged, not forked.
         binders: The variables of the enclosing loops. Each stands for any round.
         goals: The open goals. The path is proved if it ends without any.
-        proofs: If it is a list, it collects the assertions of each query that was unsat.
+        proofs: If it is a list, it collects the queries that were unsat, for each path.
     """
 
     def __init__(self) -> None:
@@ -137,7 +141,7 @@ class Path:
         """Forget everything, and choose the solver's random seed."""
         self.seed = seed
         self.queries = 0
-        self.proofs: list[tuple[Term, ...]] | None = [] if keeps_proofs else None
+        self.proofs: list[list[Query]] | None = [] if keeps_proofs else None
         self.executed: set[Place] = set()
         self.plain_classes: set[type] = set()
         self._answers: dict[tuple[Any, ...], tuple[bool, Term]] = {}
@@ -161,6 +165,8 @@ class Path:
         self._asserted: list[Term] = []
         self._asserted_facts = 0
         self._asserted_symbols: set[str] = set()
+        if self.proofs is not None:
+            self.proofs.append([])
 
     # Forks
 
@@ -353,7 +359,7 @@ class Path:
         if effort is Effort.THOROUGH and not is_unsat:
             is_unsat = any(self._check(self.solver(**options), assertions) for options in ATTEMPTS)
         if is_unsat and self.proofs is not None:
-            self.proofs.append(assertions)
+            self.proofs[-1].append(assertions)
         return is_unsat
 
     def _check(self, solver: Any, formulas: Iterable[Term]) -> bool:

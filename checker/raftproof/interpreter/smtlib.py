@@ -4,24 +4,31 @@ from collections.abc import Iterator, Sequence
 
 import z3
 
-from raftproof.interpreter.terms import Term, is_same
+from raftproof.interpreter.path import Query
+from raftproof.interpreter.terms import is_same
 
 
-def script(queries: Sequence[Sequence[Term]]) -> str:
-    """Return a script with one `check-sat` for each query, a list of assertions. Each answer should be "unsat"."""
-    return "\n".join(["(set-logic ALL)", *declarations(queries), *commands(queries), ""])
+def script(paths: Sequence[Sequence[Query]]) -> str:
+    """Return a script with one `check-sat` for each query of each path. Each answer should be "unsat".
+
+    Each path has its own declarations: on another path, the same name may have other sorts.
+    """
+    lines = ["(set-logic ALL)"]
+    for queries in filter(None, paths):
+        lines += ["(push 1)", declarations(queries), *commands(queries), f"(pop {len(queries[-1]) + 1})"]
+    return "\n".join([*lines, ""])
 
 
-def declarations(queries: Sequence[Sequence[Term]]) -> Iterator[str]:
+def declarations(queries: Sequence[Query]) -> str:
     solver = z3.Solver()
     solver.add(*{formula.get_id(): formula for query in queries for formula in query}.values())
     text = solver.sexpr()
-    yield text[: text.find("(assert")].rstrip()
+    return text[: text.find("(assert")].rstrip()
 
 
-def commands(queries: Sequence[Sequence[Term]]) -> Iterator[str]:
+def commands(queries: Sequence[Query]) -> Iterator[str]:
     """Yield the commands for all queries. Most begin with the assertions of the one before: these stay."""
-    asserted: Sequence[Term] = ()
+    asserted: Query = ()
     for query in queries:
         common = 0
         while common < min(len(asserted), len(query)) and is_same(asserted[common], query[common]):

@@ -191,7 +191,7 @@ def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOpt
     path.reset(options.seed, keeps_proofs=options.smtlib is not None)
     attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
     attempt.prove(theorem)
-    if options.smtlib and path.proofs:
+    if options.smtlib and path.proofs is not None:
         write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
     verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.doubts else "proved"
     detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.doubts), "")

@@ -47,5 +47,14 @@ def test_cvc5_contradicts_no_query(theorem: str, tmp_path: Path) -> None:
 def test_cvc5_notices_a_query_that_is_satisfiable(tmp_path: Path) -> None:
     x = z3.Int("x")
     script = tmp_path / "queries.smt2"
-    script.write_text(smtlib.script([(x > 0, x < 0), (x > 0, x < 2)]))
+    script.write_text(smtlib.script([[(x > 0, x < 0), (x > 0, x < 2)]]))
     assert answers_of_cvc5(script) == {"unsat": 1, "sat": 1}
+
+
+@pytest.mark.thorough
+def test_a_name_may_have_other_sorts_on_another_path(tmp_path: Path) -> None:
+    constant = z3.Int("x")
+    applied = z3.Function("x", z3.IntSort(), z3.IntSort())(0)
+    script = tmp_path / "queries.smt2"
+    script.write_text(smtlib.script([[(each > 0, each < 0)] for each in (constant, applied)]))
+    assert answers_of_cvc5(script) == {"unsat": 2}
