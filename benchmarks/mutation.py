@@ -1,10 +1,12 @@
 """Measure the suite with mechanical bugs: mutmut changes the core in one place, and the suite must object.
 
     pip install --editable '.[mutation]'
-    python -m benchmarks.mutation [--results FILE] [RULE ...]
+    python -m benchmarks.mutation [--prove] [--results FILE] [RULE ...]
 
 mutation_survivors.toml says why each survivor is harmless. The exit code is 1 for a survivor without a reason, and for
 a harmless mutant that is reported. `core/checks.py` is not mutated: it has properties, and checks for invalid inputs.
+
+With --prove, the prover is measured instead: it must not prove a mutant in which the suite finds a violation of safety.
 """
 
 import argparse
@@ -18,21 +20,25 @@ import sys
 import time
 import tomllib
 from collections import Counter, defaultdict
-from collections.abc import Iterator
-from functools import reduce
+from collections.abc import Collection, Iterator
+from functools import partial, reduce
 from itertools import takewhile
 from pathlib import Path
+from tempfile import TemporaryDirectory
+from textwrap import indent
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
 from raftimpl.core import raft, types
 from raftproof import Result, check
 from raftproof.budget import available_cores
+from raftproof.prove.code import theorems
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.partitions import RaftCheck
 from raftproof.raft.process import RaftProcess
 from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
+from raftspec.properties import AVAILABILITY, MESSAGES_KEEP_THEIR_LIMITS, PROGRESS
 
 SURVIVORS = Path(__file__).with_name("mutation_survivors.toml")
 
@@ -55,6 +61,12 @@ class Call(NamedTuple):
 
     method: str
     arguments: tuple[Any, ...]
+
+    @property
+    def input_name(self) -> str:
+        """The class of the input or of the received message; "" for another call."""
+        given = self.arguments[-1]
+        return type(getattr(given, "message", given)).__name__ if self.method == "step" else ""
 
     def result(self, process: RaftProcess) -> Any:
         result = getattr(process, self.method)(*self.arguments)
@@ -101,9 +113,10 @@ def equal_tokens(one: list[str], other: list[str]) -> int:
     return len(list(takewhile(bool, (a == b for a, b in zip(one, other, strict=False)))))
 
 
-def check_part(part: Exploration) -> Result:
+def check_part(part: Exploration, without: Collection[str] = ()) -> Result:
     """Explore as the suite does, but without witnesses: "vacuous" would not count as found."""
-    problem = RaftCheck(part.bounds, None, part.properties, "merging", True, code_of(None))
+    names = tuple(name for name in part.properties if name not in without)
+    problem = RaftCheck(part.bounds, None, names, "merging", True, code_of(None))
     return problem.check((), workers=1, trace_arcs=None)
 
 
@@ -133,52 +146,89 @@ def record_calls(part: Exploration) -> None:
             CALLS[part.name, function].append(recorded)
 
 
-def differs(part: Exploration, function: str) -> bool:
-    """Return whether a call has another result now. If none has, the exploration is the same as before."""
-    try:
-        process = RaftProcess(part.bounds.raft(), part.bounds)
-        return any(call.result(process) != result for call, result in CALLS[part.name, function])
-    except Exception:
-        return True
+def changed_calls(part: Exploration, function: str) -> Iterator[Call]:
+    """Yield the calls that have another result now. If none has, the exploration is the same as before."""
+    process = RaftProcess(part.bounds.raft(), part.bounds)
+    for call, result in CALLS[part.name, function]:
+        try:
+            is_same = call.result(process) == result
+        except Exception:
+            is_same = False
+        if not is_same:
+            yield call
 
 
-def install(mutation: Mutation) -> None:
-    """Replace the code of the function in this process, for all modules that have imported it."""
+def install(mutation: Mutation, file: Path) -> None:
+    """Replace the code of the function in this process, for all modules that have imported it.
+
+    The prover only accepts code that it finds in a source file.
+    """
+    owner, _, name = mutation.function.rpartition(".")
+    file.write_text(f"class {owner}:\n{indent(mutation.source, '    ')}" if owner else mutation.source)
     module = sys.modules[mutation.module]
     names = dict(vars(module))
-    exec(mutation.source, names)
+    exec(compile(file.read_text(), str(file), "exec"), names)
     original = reduce(getattr, mutation.function.split("."), module)
-    mutated = names[mutation.function.split(".")[-1]]
+    mutated = getattr(names[owner], name) if owner else names[name]
     original.__code__ = mutated.__code__
     original.__defaults__ = mutated.__defaults__
 
 
-def verdict_of(mutation: Mutation) -> tuple[str, str]:
-    """Return the verdict of the suite, and the exploration with the property or error."""
-    install(mutation)
+class Finding(NamedTuple):
+    """The verdict of the suite; the exploration with the property or error; a call of it with another result."""
+
+    verdict: str
+    where: str = ""
+    call: Call | None = None
+
+
+def not_proved(mutation: Mutation) -> list[str]:
+    """Return the properties of which the proof says nothing: progress, and the limit of bytes in a message."""
+    limits = [MESSAGES_KEEP_THEIR_LIMITS] if mutation.function == "limited_bytes" else []
+    return [each.name for each in (PROGRESS, AVAILABILITY, *limits)]
+
+
+def finding_of(mutation: Mutation, options: argparse.Namespace) -> Finding:
     signal.signal(signal.SIGPROF, signal.default_int_handler)
-    signal.setitimer(signal.ITIMER_PROF, MAX_CPU_S)
+    signal.setitimer(signal.ITIMER_PROF, options.seconds)
     verdict = "same steps"
     for part in SUITE:
         try:
-            if differs(part, mutation.function):
-                result = check_part(part)
+            call = next(changed_calls(part, mutation.function), None)
+            if call:
+                result = check_part(part, not_proved(mutation) if options.prove else ())
                 verdict = result.verdict
                 if verdict != "holds":
-                    return verdict, f"{part.name}: {result.limit or result.counterexample.violated}"
+                    return Finding(verdict, f"{part.name}: {result.limit or result.counterexample.violated}", call)
         except KeyboardInterrupt:
-            return "inconclusive", part.name
+            return Finding("inconclusive", part.name)
         except Exception as error:
-            return "error", f"{part.name}: {error!r:.200}"
-    return verdict, ""
+            return Finding("error", f"{part.name}: {error!r:.200}")
+    return Finding(verdict)
 
 
-def measure(mutation: Mutation) -> dict[str, Any]:
-    verdict, where = verdict_of(mutation)
-    return {"name": mutation.name, "verdict": verdict, "where": where, "cpu_s": round(time.process_time(), 1)}
+def first_doubt(likely: str) -> str | None:
+    """Return why the installed code is not proved; None if it is. This saves the search for a counterexample."""
+    with patch.multiple(theorems, refutation=lambda *_: None, MAX_OPEN_PATHS=1):
+        for name in sorted(theorems.THEOREMS, key=lambda name: name != likely):
+            outcome = theorems.prove_theorem(raft.Raft, theorems.CodeOptions(), name).outcome
+            if outcome.verdict != "proved":
+                return f"{name}: {outcome.detail}"
+    return None
 
 
-def run(waiting: list[Mutation]) -> Iterator[dict[str, Any]]:
+def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
+    with TemporaryDirectory() as folder:
+        install(mutation, Path(folder, "mutant.py"))
+        verdict, where, call = finding_of(mutation, options)
+        signal.setitimer(signal.ITIMER_PROF, 0)
+        row: dict[str, Any] = {"name": mutation.name, "verdict": verdict, "where": where}
+        if options.prove and verdict in ("violated", "error"):
+            row["doubt"] = first_doubt(call.input_name if call else "")
+    return row | {"cpu_s": round(time.process_time(), 1)}
+
+
+def run(waiting: list[Mutation], options: argparse.Namespace) -> Iterator[dict[str, Any]]:
     """Yield a row for each mutant. Each gets a copy of this process."""
     gc.disable()
     with patch.dict("os.environ", RAFTPROOF_KERNELS="compiled"):
@@ -187,7 +237,7 @@ def run(waiting: list[Mutation]) -> Iterator[dict[str, Any]]:
             record_calls(part)
         gc.freeze()
         with multiprocessing.get_context("fork").Pool(available_cores(), maxtasksperchild=1) as pool:
-            yield from pool.imap_unordered(measure, waiting)
+            yield from pool.imap_unordered(partial(measure, options), waiting)
 
 
 def report(rows: list[dict[str, Any]]) -> int:
@@ -211,10 +261,23 @@ def report(rows: list[dict[str, Any]]) -> int:
     return int(any(wrong.values()))
 
 
+def report_proofs(rows: list[dict[str, Any]]) -> int:
+    unsafe = [row for row in rows if "doubt" in row]
+    proved = [row for row in unsafe if row["doubt"] is None]
+    for row in proved:
+        print(f"is proved, but violates {row['where']}: {row['name']}")
+    for verdict, count in Counter(row["verdict"] for row in rows).most_common():
+        print(f"{count:6,} {verdict}")
+    print(f"{len(proved):,} of {len(unsafe):,} unsafe mutants are proved")
+    return int(bool(proved))
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rules", nargs="*", metavar="RULE", help="mutate only these functions, such as merged_log")
     parser.add_argument("--results", type=Path, help="append a JSON line for each mutant, and skip those in the file")
+    parser.add_argument("--prove", action="store_true", help="check only safety, and try to prove the unsafe mutants")
+    parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of the suite for each mutant")
     options = parser.parse_args()
     chosen = [each for each in mutations() if not options.rules or each.function.split(".")[-1] in options.rules]
     if not chosen:
@@ -222,13 +285,13 @@ def main() -> int:
     saved = options.results.read_text().splitlines() if options.results and options.results.exists() else []
     rows = {row["name"]: row for row in map(json.loads, saved)}
     waiting = [each for each in chosen if each.name not in rows]
-    for number, row in enumerate(run(waiting) if waiting else (), 1):
+    for number, row in enumerate(run(waiting, options) if waiting else (), 1):
         rows[row["name"]] = row
         print(f"{number}/{len(waiting)} {row['verdict']} ({row['where']}) {row['name']}", file=sys.stderr)
         if options.results:
             with options.results.open("a") as file:
                 print(json.dumps(row), file=file)
-    return report([rows[each.name] for each in chosen])
+    return (report_proofs if options.prove else report)([rows[each.name] for each in chosen])
 
 
 if __name__ == "__main__":

@@ -4,7 +4,10 @@ An iterator is computed at once. That only adds goals, for items that CPython wo
 """
 
 import ast
+import bisect
+import heapq
 import itertools
+import operator
 import sys
 from collections.abc import Callable
 from dataclasses import replace
@@ -15,13 +18,14 @@ from typing import Any
 
 import msgspec
 
-from raftproof.interpreter.operators import as_set, computed, equal, integer, is_subset
-from raftproof.interpreter.path import Choice, UnsupportedError, path
+from raftproof.interpreter.operators import as_set, compared, computed, equal, integer, is_subset
+from raftproof.interpreter.path import Choice, Definition, UnsupportedError, path
 from raftproof.interpreter.sequences import (
     as_sequence,
     backwards,
     before,
     best,
+    by_position,
     count,
     exists,
     first,
@@ -35,7 +39,7 @@ from raftproof.interpreter.sequences import (
     truth,
 )
 from raftproof.interpreter.source import METACLASSES
-from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, is_same, negation, simplified
+from raftproof.interpreter.terms import INT, Term, all_of, any_of, if_else, implies, is_same, negation, simplified
 from raftproof.interpreter.values import (
     ASCENDING,
     DESCENDING,
@@ -46,7 +50,6 @@ from raftproof.interpreter.values import (
     Record,
     Union,
     Value,
-    as_range,
     branch,
     cases,
     distance,
@@ -152,14 +155,52 @@ def position_of(items: Value, wanted: Value, /) -> Value:
     return first(matches, lambda: path.raises("ValueError"))
 
 
+def first_failure(test: Callback, part: Part) -> Choice:
+    failing = mapped(Items([part]), lambda item: (negation(truth(test(item))), None))
+    return first_position(failing[0]) if failing else Choice(False, 0)
+
+
 def taken_while(test: Callback, items: Value, /) -> Items:
-    parts = parts_of(items)
-    whole = parts[0] if len(parts) == 1 and not parts[0].is_single else as_range(Items(parts))
-    failing = mapped(Items([whole]), lambda item: (negation(truth(test(item))), None))
-    return iterator([before(whole, first_position(failing[0]) if failing else Choice(False, 0))])
+    whole = one_part(parts_of(items))
+    return iterator([before(whole, first_failure(test, whole))])
+
+
+def dropped_while(test: Callback, items: Value, /) -> Items:
+    whole = by_position(items)
+    return iterator([replace(whole, low=if_else(*first_failure(test, whole), whole.high))])
+
+
+def bisected(
+    sign: ast.cmpop, items: Value, wanted: Value, /, lo: Value = 0, hi: Value = None, *, key: Callback | None = None
+) -> Term:
+    """Return a position after which `item sign wanted` stops being true. If the items are sorted, there is only one."""
+    whole = by_position(as_sequence(items))
+    low = integer(lo)
+    high = count(whole) if hi is None else integer(hi)
+    path.raises_unless(low >= 0, "ValueError")
+    path.require("a binary search beyond its sequence", all_of(high >= 0, high <= count(whole)), "support")
+    tested = mapped(Items([whole]), lambda item: (True, compared(sign, key(item) if key else item, wanted)))
+    if not tested:
+        return low
+    (is_left,) = tested
+
+    def meaning(found: Term) -> Definition:
+        return Definition(
+            [
+                all_of(found >= low, any_of(found == low, found <= high)),
+                implies(found > low, is_left.at(whole.low + found - 1)),
+                implies(found < high, negation(is_left.at(whole.low + found))),
+            ]
+        )
+
+    return path.define("bisected", INT, is_left.x, (is_left.item, whole.low, low, high), meaning)
 
 
 # Sequences
+
+
+def one_part(parts: list[Part]) -> Part:
+    return parts[0] if len(parts) == 1 and not parts[0].is_single else by_position(Items(parts))
 
 
 def checked_length(value: Value, /) -> Term:
@@ -181,35 +222,64 @@ def range_of(start: Value, stop: Value = MISSING, step: Value = 1, /) -> Items:
 
 
 def enumerated(items: Value, /, start: Value = 0) -> Items:
-    items = Items(parts_of(items))
     start = number(start)
-    if items.is_explicit:
-        return explicit((explicit([start + at, part.item]) for at, part in enumerate(items.parts)), GeneratorType)
-    whole = as_range(items)
+    if isinstance(items, Items) and items.is_explicit:
+        return explicit((explicit([start + at, part.item]) for at, part in enumerate(parts_of(items))), GeneratorType)
+    whole = by_position(items)
     return iterator(
         [ranged(whole.low, whole.high, lambda x: explicit([simplified(x - whole.low + start), whole.at(x)]))]
     )
 
 
-def zipped(a: Value, b: Value, /, *, strict: Value = False) -> Items:
-    one = as_range(a)
-    other = as_range(b)
-    path.raises_unless(implies(truth(strict), count(one) == count(other)), "ValueError")
-    if is_same(one.low, one.high) or is_same(other.low, other.high):
+def zipped(items: Value, /, *more: Value, strict: Value = False) -> Items:
+    one = by_position(items)
+    others = list(map(by_position, more))
+    path.raises_unless(implies(truth(strict), all_of(*(count(one) == count(each) for each in others))), "ValueError")
+    if any(is_same(each.low, each.high) for each in (one, *others)):
         return iterator([])
-    high = lesser(one.high, simplified(one.low + count(other)))
-    shift = distance(one.low, other.low)
-    return iterator([ranged(one.low, high, lambda x: explicit([one.at(x), other.at(x + shift)]))])
+    high = reduce(lesser, (simplified(one.low + count(each)) for each in others), one.high)
+    shifts = {each: distance(one.low, each.low) for each in others}
+
+    def row(x: Term) -> Items:
+        return explicit([one.at(x), *(each.at(x + shifts[each]) for each in others)])
+
+    return iterator([ranged(one.low, high, row)])
+
+
+def applied(function: Callable[..., Value], items: Value, /, *more: Value) -> Items:
+    if more:
+        return applied_to_rows(function, zipped(items, *more))
+    return iterator(mapped(items, lambda item: (True, function(item))))
+
+
+def applied_to_rows(function: Callable[..., Value], rows: Value, /) -> Items:
+    return applied(lambda row: function(*as_arguments(row)), rows)
+
+
+def as_arguments(items: Value) -> list[Value]:
+    given = Items(parts_of(items))
+    if not given.is_explicit:
+        raise UnsupportedError("a call with an unknown number of arguments")
+    return [part.item for part in given.parts]
+
+
+def filtered(wanted: bool, test: Callback | None, items: Value, /) -> Items:
+    def is_kept(item: Value) -> Term:
+        holds = truth(test(item) if test else item)
+        return holds if wanted else negation(holds)
+
+    return iterator(mapped(items, lambda item: (is_kept(item), item)))
 
 
 def pairs(items: Value, /) -> Items:
-    whole = as_range(items)
+    whole = by_position(items)
     high = greater(whole.high - 1, whole.low)
     return iterator([ranged(whole.low, high, lambda x: explicit([whole.at(x), whole.at(x + 1)]))])
 
 
-def running_totals(items: Value, /) -> Items:
-    whole = as_range(Items(mapped(items, lambda item: (True, integer(item)))))
+def running_totals(items: Value, /, *, initial: Value = None) -> Items:
+    start = [] if initial is None else [Part(integer(initial))]
+    whole = by_position(Items(start + mapped(items, lambda item: (True, integer(item)))))
     return iterator([ranged(whole.low, whole.high, lambda x: total(replace(whole, high=x + 1)))])
 
 
@@ -225,19 +295,30 @@ def sorted_items(items: Value, /, *, reverse: Value = False) -> Items:
     parts = mapped(items, lambda item: (True, integer(item)))
     if not parts:
         return Items([], list)
-    whole = parts[0] if len(parts) == 1 and not parts[0].is_single else as_range(Items(parts))
+    whole = one_part(parts)
     if offset(whole) is not None:
         return Items([replace(whole, order=order)], list)
     return Items([replace(whole, order=UNORDERED)], list, sorted_order=order)
 
 
-def first_items(items: Value, stop: Value, /) -> Items:
-    path.raises_unless(all_of(number(stop) >= 0, number(stop) < 2**63), "ValueError")
-    return iterator(sliced(Items(parts_of(items)), None, number(stop)).parts)
+def extreme_items(reverse: bool, size: Value, items: Value, /) -> Items:
+    return sliced(sorted_items(items, reverse=reverse), None, greater(integer(size), 0))
+
+
+def some_items(items: Value, start: Value, stop: Value = MISSING, /) -> Items:
+    if stop is MISSING:
+        return some_items(items, None, start)
+    bounds = [None if each is None else number(each) for each in (start, stop)]
+    path.raises_unless(all_of(*(all_of(each >= 0, each < 2**63) for each in bounds if each is not None)), "ValueError")
+    return iterator(sliced(Items(parts_of(items)), *bounds).parts)
 
 
 def combined(sign: ast.operator, members: Value, /, *others: Value) -> Value:
     return reduce(lambda result, other: computed(sign, result, as_set(other)), others, members)
+
+
+def binary(model: Callable[..., Value], sign: ast.AST) -> Callable[..., Value]:
+    return lambda a, b, /: model(sign, a, b)
 
 
 NOTHING = Items([])
@@ -247,15 +328,16 @@ FUNCTIONS: dict[Any, Callable[..., Value]] = {
     all: lambda items, /: negation(exists(items, lambda item: negation(truth(item)))),
     any: lambda items, /: exists(items, truth),
     bool: lambda value, /: truth(value),
+    divmod: lambda a, b, /: explicit(computed(sign, a, b) for sign in (ast.FloorDiv(), ast.Mod())),
     enumerate: enumerated,
-    filter: lambda test, items, /: iterator(mapped(items, lambda item: (truth(test(item) if test else item), item))),
+    filter: partial(filtered, True),
     frozenset: lambda items=NOTHING, /: as_set(items),
     int: lambda value, /: number(value),
     isinstance: is_instance,
     iter: lambda items, /: iterator(parts_of(items)),
     len: checked_length,
     list: lambda items=NOTHING, /: Items(parts_of(items), list),
-    map: lambda function, items, /: iterator(mapped(items, lambda item: (True, function(item)))),
+    map: applied,
     max: partial(extreme, 1),
     min: partial(extreme, -1),
     next: next_item,
@@ -267,16 +349,35 @@ FUNCTIONS: dict[Any, Callable[..., Value]] = {
     tuple: lambda items=NOTHING, /: Items(parts_of(items)),
     type: type_of,
     zip: zipped,
+    bisect.bisect_left: partial(bisected, ast.Lt()),
+    bisect.bisect_right: partial(bisected, ast.LtE()),
+    heapq.nlargest: partial(extreme_items, True),
+    heapq.nsmallest: partial(extreme_items, False),
     itertools.accumulate: running_totals,
     itertools.chain: lambda *chained: iterator([part for items in chained for part in parts_of(items)]),
-    itertools.islice: first_items,
+    itertools.dropwhile: dropped_while,
+    itertools.filterfalse: partial(filtered, False),
+    itertools.islice: some_items,
     itertools.pairwise: pairs,
+    itertools.starmap: applied_to_rows,
     itertools.takewhile: taken_while,
     msgspec.structs.asdict: as_dict,
     msgspec.structs.replace: partial(replaced, msgspec.Struct),
+    operator.add: binary(computed, ast.Add()),
+    operator.eq: binary(compared, ast.Eq()),
+    operator.ge: binary(compared, ast.GtE()),
+    operator.gt: binary(compared, ast.Gt()),
+    operator.le: binary(compared, ast.LtE()),
+    operator.lt: binary(compared, ast.Lt()),
+    operator.ne: binary(compared, ast.NotEq()),
+    operator.sub: binary(computed, ast.Sub()),
 }
 
-CALLBACKS = {filter: 0, map: 0, itertools.takewhile: 0, max: "key", min: "key"}
+FILTERS = (filter, itertools.filterfalse)
+CALLBACKS: dict[Any, int | str] = {
+    **dict.fromkeys((*FILTERS, map, itertools.starmap, itertools.takewhile, itertools.dropwhile), 0),
+    **dict.fromkeys((max, min, bisect.bisect_left, bisect.bisect_right), "key"),
+}
 """The position or the name of the argument that is a function."""
 
 SET_METHODS: dict[str, Callable[..., Value]] = {

@@ -5,11 +5,12 @@ import enum
 import inspect
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cache, lru_cache, partial
-from types import FunctionType, ModuleType
+from functools import cache, lru_cache, partial, reduce
+from operator import attrgetter
+from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any
 
-from raftproof.interpreter.built_ins import CALLBACKS, FUNCTIONS, METHODS, replaced, type_of
+from raftproof.interpreter.built_ins import CALLBACKS, FILTERS, FUNCTIONS, METHODS, replaced, type_of
 from raftproof.interpreter.conversion import field_names, lifted
 from raftproof.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
 from raftproof.interpreter.path import Place, TooComplexError, UnsupportedError, path
@@ -30,7 +31,7 @@ class Method(Callee):
 
 @dataclass(eq=False)
 class BuiltInMethod(Callee):
-    """A model from `built_ins` with its first argument."""
+    """A model of a built-in function, with its first arguments."""
 
     model: Callable[..., Value]
 
@@ -63,13 +64,13 @@ class Interpreter:
             case Closure():
                 given = bound_arguments(function.node.args, function.defaults, arguments, keywords)
                 return self._run(Frame(self, function.function, function.node, False), function.variables | given)
+            case _ if callable(function) and function in FUNCTIONS:
+                return self._call_built_in(function, list(arguments), keywords)
             case FunctionType():
                 frame = Frame(self, function, definition_of(function), self._forks(function))
                 return self._run(frame, first_variables(function, arguments, keywords))
-            case _ if function is getattr and len(arguments) == 2 and isinstance(arguments[1], str) and not keywords:
-                return self.attribute(*arguments)
-            case _ if callable(function) and function in FUNCTIONS:
-                return self._call_built_in(function, list(arguments), keywords)
+            case _ if function is getattr or function is attrgetter or function is partial:
+                return self._call_reflective(function, arguments, keywords)
             case type():
                 return self._construct(function, arguments, keywords)
         raise UnsupportedError(f"a call of {getattr(function, '__name__', kind_name(function))}")
@@ -89,14 +90,25 @@ class Interpreter:
 
     def _call_built_in(self, function: Any, arguments: list[Value], keywords: dict[str, Value]) -> Value:
         where = CALLBACKS.get(function)
-        if where == 0 and arguments and not (function is filter and arguments[0] is None):
+        if where == 0 and arguments and not (function in FILTERS and arguments[0] is None):
             arguments[0] = partial(self._call_eagerly, arguments[0])
         if where in keywords:
             keywords[where] = partial(self._call_eagerly, keywords[where])
         return call_model(FUNCTIONS[function], arguments, keywords)
 
-    def _call_eagerly(self, function: Value, item: Value) -> Value:
-        return eager(self.call(function, item))
+    def _call_reflective(self, function: Any, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Value:
+        """Call a built-in function whose model needs the interpreter itself."""
+        match arguments:
+            case owner, str(name) if function is getattr and not keywords:
+                return self.attribute(owner, name)
+            case (str(names),) if function is attrgetter and not keywords:
+                return BuiltInMethod(lambda owner, /: reduce(self.attribute, names.split("."), owner))
+            case (FunctionType() | BuiltinFunctionType() | type() | Method() | Closure(), *_) if function is partial:
+                return BuiltInMethod(partial(self.call, *arguments, **keywords))
+        raise UnsupportedError(f"{function.__name__} with these arguments")
+
+    def _call_eagerly(self, function: Value, *items: Value) -> Value:
+        return eager(self.call(function, *items))
 
     def _construct(self, cls: type, arguments: tuple[Value, ...], keywords: dict[str, Value]) -> Record:
         if field_names(cls) is None:
@@ -117,9 +129,10 @@ class Interpreter:
         """Return an instance after the first `__init__` of some classes."""
         require_plain(instance.cls)
         function = class_member(classes, "__init__")
-        if not isinstance(function, FunctionType):
-            if function is not object.__init__ or arguments or keywords or issubclass(instance.cls, enum.Enum):
-                raise UnsupportedError(f"a call of {instance.cls.__name__}")
+        does_nothing = function is object.__init__ and not arguments and not keywords
+        if issubclass(instance.cls, tuple | enum.Enum) or not (does_nothing or isinstance(function, FunctionType)):
+            raise UnsupportedError(f"a call of {instance.cls.__name__}")
+        if does_nothing:
             return instance
         frame = Constructor(self, function, definition_of(function), False)
         return self._run(frame, first_variables(function, (instance, *arguments), keywords))  # type: ignore[no-any-return]
@@ -140,6 +153,8 @@ class Interpreter:
             return self._member(owner.classes, name, owner.instance.cls, owner.instance)
         if isinstance(owner, enum.Enum) and name in ("name", "value") and is_of_enum(type(owner), name):
             return lifted(getattr(owner, name))
+        if isinstance(owner, enum.Enum) and name in vars(owner):
+            raise UnsupportedError(f"an attribute of a member of an enum ({name})")
         cls = type_of(owner)
         if name in METHODS.get(cls, ()):
             return BuiltInMethod(partial(METHODS[cls][name], owner))
@@ -221,7 +236,9 @@ def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywor
     """Return the variables with which a call begins."""
     node = definition_of(function)
     names = function.__code__.co_varnames[: function.__code__.co_argcount]
-    real = dict(zip(names[::-1], (function.__defaults__ or ())[::-1], strict=False)) | (function.__kwdefaults__ or {})
+    real = dict(zip(names[::-1], (function.__defaults__ or ())[::-1], strict=False))
+    keyword_only = [each.arg for each in node.args.kwonlyargs]
+    real |= {name: value for name, value in (function.__kwdefaults__ or {}).items() if name in keyword_only}
     variables = bound_arguments(node.args, {name: lifted(value) for name, value in real.items()}, arguments, keywords)
     if function.__closure__ and names and not binds(node.body, names[0]):
         cls = function.__closure__[0].cell_contents

@@ -68,7 +68,7 @@ def lifted(value: Any) -> Value:
     if cls is frozenset and all(type(member) is int for member in value):
         return set_of(lambda x: any_of(*(x == member for member in sorted(value))))
     names = field_names(cls)
-    if names is None:
+    if names is None or (isinstance(value, tuple) and len(value) != len(names)):
         raise UnsupportedError(f"a constant or a global variable of type {cls.__name__}")
     return Record(cls, {name: lifted(getattr(value, name)) for name in names})
 

@@ -3,17 +3,17 @@
 import ast
 from collections import ChainMap
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cache
 from types import FunctionType, GeneratorType, GenericAlias
 from typing import Any, Protocol
 
-from raftproof.interpreter.built_ins import as_key, looked_up
+from raftproof.interpreter.built_ins import as_arguments, as_key, looked_up
 from raftproof.interpreter.conversion import lifted
 from raftproof.interpreter.loops import assigned_value
 from raftproof.interpreter.operators import as_set, compared, computed
 from raftproof.interpreter.path import UnsupportedError, path
-from raftproof.interpreter.sequences import as_sequence, item_at, length, sliced, truth
+from raftproof.interpreter.sequences import as_sequence, backwards, item_at, length, sliced, truth
 from raftproof.interpreter.source import Function, bound_names, definition_of, global_value, inside
 from raftproof.interpreter.terms import Term, negation
 from raftproof.interpreter.values import (
@@ -118,12 +118,20 @@ class Evaluator:
         """Return the variables after an assignment to a name, or to a tuple of targets."""
         if isinstance(target, ast.Name):
             return {**variables, target.id: value}
-        if not isinstance(target, ast.Tuple | ast.List) or inside(target, ast.Starred):
+        if not isinstance(target, ast.Tuple | ast.List):
             raise UnsupportedError(f"an assignment to `{ast.unparse(target)}`")
         items = Items(parts_of(value))
-        path.raises_unless(length(items) == len(target.elts), "ValueError")
+        size = len(target.elts)
+        has_star = any(isinstance(each, ast.Starred) for each in target.elts)
+        path.raises_unless(length(items) >= size - 1 if has_star else length(items) == size, "ValueError")
+        index = 0
         for position, inner in enumerate(target.elts):
-            variables = self.bind(inner, item_at(items, position), variables)
+            if isinstance(inner, ast.Starred):
+                index = position + 1 - size  # the other targets count from the end
+                variables = self.bind(inner.value, Items(sliced(items, position, index or None).parts, list), variables)
+            else:
+                variables = self.bind(inner, item_at(items, index), variables)
+                index += 1
         return variables
 
     def test(self, node: ast.expr, variables: Variables) -> Term:
@@ -209,24 +217,24 @@ class Evaluator:
         if function is super:
             if node.args or node.keywords or ast.unparse(node.func) != "super" or SUPER not in variables:
                 raise UnsupportedError("super() with arguments, or within a comprehension or a lambda")
-            return variables[SUPER]
+            return replace(variables[SUPER])  # a new object, as in CPython
         arguments, keywords = self.arguments(node, variables)
         return self.caller.call(function, *arguments, **keywords)
 
     def arguments(self, node: ast.Call, variables: Variables) -> tuple[list[Value], dict[str, Value]]:
-        given = self._display(node.args, variables)
-        if not given.is_explicit:
-            raise UnsupportedError("a call with an unknown number of arguments")
+        given = as_arguments(self._display(node.args, variables))
         keywords: dict[str, Value] = {}
         for each in node.keywords:
             value = self.value(each.value, variables)
             new = {each.arg: value} if each.arg else fields_of_table(value)
             path.raises_unless(keywords.keys().isdisjoint(new), "TypeError")
             keywords |= new
-        return [part.item for part in given.parts], keywords
+        return given, keywords
 
     def _subscript(self, owner: Value, index: ast.expr, variables: Variables) -> Value:
         if isinstance(index, ast.Slice):
+            if ast.unparse(index) == "::-1":
+                return Items(backwards(as_sequence(owner).parts), as_sequence(owner).cls)
             if index.step:
                 raise UnsupportedError("a slice with a step")
             start, stop = (each and self.value(each, variables) for each in (index.lower, index.upper))

@@ -2,11 +2,14 @@
 
 import ast
 import operator
+import sys
 from dataclasses import replace
 from enum import Enum
 from itertools import combinations
 from types import UnionType
 from typing import Any
+
+import msgspec
 
 from raftproof.interpreter.path import UnsupportedError, path
 from raftproof.interpreter.sequences import as_sequence, best, exists, greater, offset, truth
@@ -77,7 +80,7 @@ def comparable(value: Value) -> Value:
     """Return a value as == sees it: a named tuple is a tuple."""
     if isinstance(value, Record) and issubclass(value.cls, tuple):
         return as_sequence(value)
-    is_struct = isinstance(value, Record) and hasattr(value.cls, "__struct_fields__")
+    is_struct = isinstance(value, Record) and issubclass(value.cls, msgspec.Struct)
     is_constant = value is None or isinstance(value, str | type | Enum)
     if not (is_struct or is_constant or kind(value) in (int, bool, bytes, tuple, list, set, frozenset)):
         raise UnsupportedError(f"== on {kind_name(value)}")
@@ -225,6 +228,7 @@ def computed(sign: ast.operator, a: Value, b: Value) -> Value:
         case ast.Add(), Items(), Items() if a.cls is b.cls and a.cls in (tuple, list):
             return Items(a.parts + b.parts, a.cls)
         case ast.Mult(), Items(parts=[part]), _ if a.is_explicit and a.cls in (tuple, list):
+            path.raises_unless(number(b) >= -sys.maxsize, "OverflowError")  # too many items are a lack of memory
             return Items([ranged(0, greater(number(b), 0), lambda _: part.item)], a.cls)
     return arithmetic(sign, number(a), simplified(number(b)))
 

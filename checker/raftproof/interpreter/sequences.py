@@ -1,6 +1,6 @@
 """Operations on sequences and sets of any size: searches, sizes, sums, indexes and slices."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import replace
 from enum import Enum
 
@@ -15,6 +15,7 @@ from raftproof.interpreter.terms import (
     Term,
     all_of,
     any_of,
+    as_z3,
     if_else,
     implies,
     is_same,
@@ -25,6 +26,7 @@ from raftproof.interpreter.terms import (
 )
 from raftproof.interpreter.values import (
     ASCENDING,
+    DESCENDING,
     UNORDERED,
     Bytes,
     Items,
@@ -40,12 +42,20 @@ from raftproof.interpreter.values import (
     mapped,
     number,
     parts_of,
+    ranged,
     set_of,
     split,
 )
 
 MAX_SUMMED_ITEMS = 8
 """Examples know the value of a sum with at most this number of items."""
+
+MEMBERS_BELOW = z3.Function("members_below", FINITE_SET, INT, INT)
+MEMBER_AT = z3.Function("member_at", FINITE_SET, INT, INT)
+"""The number of members of a set that are less than x, and its inverse: the k-th member, from 0."""
+
+MEMBER_COUNT = z3.Function("member_count", FINITE_SET, INT)
+"""The same as CARDINALITY, but the solver does not compare it with that of every other set."""
 
 
 def truth(value: Value) -> Term:
@@ -157,7 +167,10 @@ def cardinality(members: Set) -> Term:
     """Return the size of a set. A proof only knows that it is 0 for the empty set alone, and `path.AXIOM`."""
 
     def meaning(size: Term) -> Definition:
-        return Definition([size >= 0, size == CARDINALITY(name_of(members)), (size > 0) == truth(members)])
+        name = name_of(members)
+        return Definition(
+            [size >= 0, size == CARDINALITY(name), size == MEMBER_COUNT(name), (size > 0) == truth(members)]
+        )
 
     return path.define("size", INT, members.x, [members.body], meaning)
 
@@ -189,7 +202,7 @@ def length(value: Value) -> Term:
 def total(part: Part) -> Term:
     """Return the sum of the items. Unless it counts items, a proof must succeed for every sum."""
     if not isinstance(part.item, Union) and kind(part.item) is bool:
-        return count(replace(part, keep=all_of(part.keep, part.item)))
+        return count_true(part)
     item = number(part.item)
     if part.is_single:
         return if_else(part.keep, item, 0)
@@ -206,7 +219,72 @@ def total(part: Part) -> Term:
     return path.define("sum", INT, part.x, (item, part.keep, part.low, part.high), meaning)
 
 
-# Indexes and slices
+def count_true(part: Part) -> Term:
+    """Return the number of true items. A proof also knows whether these are all items."""
+    counted = count(replace(part, keep=all_of(part.keep, part.item)))
+    if not part.is_full_range:
+        return counted
+
+    def meaning(result: Term) -> Definition:
+        has_false = exists(Items([part]), negation)
+        return Definition([result == counted, result <= count(part), (result < count(part)) == has_false])
+
+    return path.define("count", INT, part.x, (part.item, part.low, part.high), meaning)
+
+
+# Positions, indexes and slices
+
+
+def ordered_name(part: Part) -> Term:
+    """Return the set of all x of a part, with the laws of MEMBERS_BELOW and MEMBER_AT."""
+    if part.order == UNORDERED:
+        raise UnsupportedError("a result that depends on the order of a set")
+    members = set_of(part.has)
+
+    def meaning(name: Term) -> Definition:
+        size = MEMBER_COUNT(name)
+        with path.bound() as x, path.bound() as y:
+            below_x = MEMBERS_BELOW(name, x)
+            below_y = MEMBERS_BELOW(name, y)
+            up_to_x = below_x + if_else(members.has(x), 1, 0)
+            member = MEMBER_AT(name, x)
+            is_inverse = all_of(members.has(member), MEMBERS_BELOW(name, member) == x)
+        return Definition(
+            [
+                all_of(name == name_of(members), size >= 0),
+                z3.ForAll([x], all_of(below_x >= 0, up_to_x <= size)),  # no pattern: it also counts for any member
+                z3.ForAll([x, y], implies(x < y, up_to_x <= below_y), patterns=[z3.MultiPattern(below_x, below_y)]),
+                z3.ForAll([x], as_z3(implies(all_of(x >= 0, x < size), is_inverse)), patterns=[member]),
+            ],
+            [size == CARDINALITY(name)],
+        )
+
+    return path.define("ordered", FINITE_SET, members.x, [members.body], meaning)
+
+
+def position_count(part: Part) -> Term:
+    return count(part) if Items([part]).is_dense else MEMBER_COUNT(ordered_name(part))
+
+
+def in_order(part: Part, position: Term) -> Term:
+    """Convert between a position in a part, and the one in its ascending order."""
+    return position_count(part) - 1 - position if part.order == DESCENDING else position
+
+
+def by_position(value: Value) -> Part:
+    """Return the items of any sequence as one ascending part without a filter."""
+    if isinstance(value, Items) and value.sorted_order:
+        (unsorted,) = value.parts
+        last = count(unsorted) - 1
+        return ranged(0, last + 1, lambda k: ranked(unsorted, last - k if value.sorted_order == ASCENDING else k))
+
+    def dense(part: Part) -> Part:
+        if Items([part]).is_dense:
+            return part
+        name = ordered_name(part)
+        return ranged(0, position_count(part), lambda k: part.at(MEMBER_AT(name, in_order(part, k))))
+
+    return as_range(Items(list(map(dense, parts_of(value)))))
 
 
 def as_sequence(value: Value) -> Items:
@@ -223,7 +301,9 @@ def as_sequence(value: Value) -> Items:
 def item_at(items: Items, index: Term) -> Value:
     """Return `items[index]`."""
     index = simplified(index)
-    if not items.sorted_order and (is_same(index, 0) or is_same(index, -1)) and not items.is_dense:
+    if not (items.is_dense or items.sorted_order):
+        if not (is_same(index, 0) or is_same(index, -1)):
+            return item_at(Items([by_position(items)]), index)
         if any(part.order == UNORDERED for part in items.parts):
             raise UnsupportedError("a result that depends on the order of a set")
         return first(backwards(items.parts) if index else items.parts, lambda: path.raises("IndexError"))
@@ -261,7 +341,9 @@ def sliced(items: Items, start: Term | None, stop: Term | None) -> Items:
         return items
     if items.is_explicit and not z3.is_expr(start) and not z3.is_expr(stop):
         return Items(items.parts[start:stop], items.cls)
-    whole = as_range(items)
+    if not (items.is_dense or items.sorted_order):
+        return Items(list(filtered_slice(items, start, stop)), items.cls)
+    whole = by_position(items)
 
     def position(index: Term) -> Term:
         from_start = lesser(simplified(whole.low + index), whole.high)
@@ -274,3 +356,17 @@ def sliced(items: Items, start: Term | None, stop: Term | None) -> Items:
     if start is not None and stop is not None:
         high = greater(high, low)
     return Items([replace(whole, low=low, high=high)], items.cls)
+
+
+def filtered_slice(items: Items, start: Term | None, stop: Term | None) -> Iterator[Part]:
+    """Yield the parts of a slice. It is one more filter, so that x keeps its meaning."""
+
+    def is_before(position: Term, index: Term) -> Term:
+        return position < if_else(path.settled(index < 0), index + length(items), index)
+
+    earlier = 0
+    for part in items.parts:
+        position = earlier + (0 if part.is_single else in_order(part, MEMBERS_BELOW(ordered_name(part), part.x)))
+        has_begun = start is None or negation(is_before(position, start))
+        yield replace(part, keep=all_of(part.keep, has_begun, stop is None or is_before(position, stop)))
+        earlier = earlier + position_count(part)

@@ -22,7 +22,7 @@ def script(paths: Sequence[Sequence[Query]]) -> str:
 def declarations(queries: Sequence[Query]) -> str:
     solver = z3.Solver()
     solver.add(*{formula.get_id(): formula for query in queries for formula in query}.values())
-    text = solver.sexpr()
+    text: str = solver.sexpr()
     return text[: text.find("(assert")].rstrip()
 
 

@@ -20,8 +20,14 @@ Function = ast.FunctionDef | ast.Lambda
 
 METACLASSES = (type, enum.EnumType, type(msgspec.Struct))
 BUILT_IN_BASES = (object, tuple, enum.Enum, *msgspec.Struct.__mro__)
-HARMLESS_SPECIAL_METHODS = {"__dict__", "__weakref__", "__repr__", "__str__", "__getnewargs__", "__replace__"}
-HARMLESS_SPECIAL_METHODS |= {"__annotate__", "__annotate_func__", "__msgspec_cached_hash__"}
+HARMLESS_SPECIAL_NAMES = {
+    *("__doc__", "__module__", "__firstlineno__", "__static_attributes__", "__orig_bases__", "__final__"),
+    *("__annotations__", "__annotations_cache__", "__annotate__", "__annotate_func__", "__classdictcell__"),
+    *("__dict__", "__weakref__", "__slots__", "__match_args__"),
+    *("__repr__", "__str__", "__getnewargs__", "__replace__"),
+    *("__msgspec_cached_hash__", "__msgspec_cache__", "__struct_fields__", "__struct_encode_fields__"),
+}
+"""No supported operation depends on these attributes of a class, except `__slots__` and `__match_args__`."""
 
 REFUSED_STATEMENTS = {
     ast.Global: "global",
@@ -138,24 +144,20 @@ def require_plain(cls: type) -> None:
         raise UnsupportedError(f"a class with a metaclass ({cls.__name__})")
     if issubclass(cls, msgspec.Struct) and not (cls.__struct_config__.frozen and cls.__struct_config__.eq):
         raise UnsupportedError(f"a Struct that is not frozen, or not compared by its fields ({cls.__name__})")
+    if issubclass(cls, msgspec.Struct) and cls.__struct_config__.dict:
+        raise UnsupportedError(f"a Struct with attributes other than its fields ({cls.__name__})")
     for base in cls.__mro__:
         for name, member in () if base in BUILT_IN_BASES else vars(base).items():
-            is_special = name.startswith("__") and name.endswith("__") and name not in HARMLESS_SPECIAL_METHODS
-            acts = callable(member) or hasattr(member, "__get__") or name == "__signature__"
-            if is_special and (acts or is_refusal(name, member)) and not is_generated(base, name, member):
+            is_special = name.startswith("__") and name.endswith("__") and name not in HARMLESS_SPECIAL_NAMES
+            if is_special and not is_generated(base, name, member):
                 raise UnsupportedError(f"a class with its own {name} ({base.__name__})")
     path.plain_classes.add(cls)
-
-
-def is_refusal(name: str, member: object) -> bool:
-    """Return whether a class turns an operation off, as `__eq__ = None` does."""
-    return member is None and name not in ("__doc__", "__annotations_cache__")
 
 
 def is_generated(cls: type, name: str, member: Any) -> bool:
     """Return whether a special method is one that the interpreter models."""
     if name == "__init__":
-        return not issubclass(cls, tuple | enum.Enum | msgspec.Struct)
+        return type(member) is FunctionType and not issubclass(cls, tuple | enum.Enum | msgspec.Struct)
     if name == "__new__" and issubclass(cls, enum.Enum):
         return member is enum.Enum.__new__
     if name == "__new__" and issubclass(cls, tuple):

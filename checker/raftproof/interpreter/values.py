@@ -247,7 +247,7 @@ def distance(start: Term, end: Term) -> Term:
 
 
 def as_range(value: Value) -> Part:
-    """Return the items of a sequence as one ascending part without a filter."""
+    """Return the items of a dense sequence as one ascending part without a filter."""
     parts = parts_of(value)
     if not Items(parts).is_dense:
         raise UnsupportedError("a position in a filtered sequence or in a set")

@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 from msgspec import DecodeError
 
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftimpl.core.raft import Raft
+from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
 from raftimpl.core.types import RaftError, Role
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.wire.listener import Listener
@@ -156,7 +156,9 @@ async def started(
             stack.callback(recorder.close)
         timing = configuration.timing
         limits = configuration.limits
-        raft = build.raft(members.founders, limits.append_entries, pre_vote=configuration.options.pre_vote)
+        # All options are passed, as in the proof of the code: it says nothing about the defaults of other rules.
+        pre_vote = configuration.options.pre_vote
+        raft = build.raft(members.founders, limits.append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
         node = build.node(
             raft, members.number, folder, transport, timing, limits, system.random, recorder, members.servers
         )

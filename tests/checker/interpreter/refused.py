@@ -312,6 +312,16 @@ def order_of_a_set(a):
     return tuple({a, 8})[0]
 
 
+def slice_of_a_set(a):
+    "order of a set"
+    return tuple({a, 8})[:1]
+
+
+def position_in_a_set(a):
+    "order of a set"
+    return list(enumerate({a, 8}))
+
+
 def endless_loop(a):
     "does not count"
     while a:

@@ -3,7 +3,11 @@
 """One function for each construct and built-in function that the interpreter supports. Many raise for some arguments."""
 
 import enum
-from itertools import accumulate, chain, islice, pairwise, takewhile
+import heapq
+import operator
+from bisect import bisect_left, bisect_right
+from functools import partial
+from itertools import accumulate, chain, dropwhile, filterfalse, islice, pairwise, starmap, takewhile
 from typing import NamedTuple
 
 from msgspec import Struct
@@ -218,6 +222,67 @@ def iterators(xs: Numbers, a: int):
 
 def ranks(xs: Numbers, i: int):
     return sorted(xs)[i], sorted(xs, reverse=True)[i], sorted(xs)
+
+
+def slices_of_ranks(a: int, b: int, i: int):
+    return sorted((a, 2, b))[i:]
+
+
+def largest(a: int, b: int, i: int):
+    return heapq.nlargest(i, (a, b))
+
+
+def smallest(s: Members, i: int):
+    return heapq.nsmallest(i, s)
+
+
+def indexes_of_filtered(xs: Numbers, i: int):
+    return [x for x in xs if x != 1][i], [7, *(x for x in reversed(xs) if x)][i]
+
+
+def slices_of_filtered(xs: Numbers, i: int, j: int | None):
+    return [x for x in xs if x != 1][i:j], (7, *(x for x in reversed(xs) if x), *xs)[i:j]
+
+
+def positions_in_filtered(xs: Numbers, s: Members):
+    return list(enumerate(x for x in xs if x)), list(zip(xs, sorted(s), filter(None, xs)))
+
+
+def starred_targets(xs: Numbers):
+    first, *rest = xs
+    *others, last = xs
+    a, *middle, b = xs
+    return first, rest, others, last, a, middle, b, xs[::-1]
+
+
+def binary_search(xs: Numbers, a: int, i: int):
+    totals = list(accumulate(map(abs, xs)))
+    return bisect_left(totals, a), bisect_right(totals, a, lo=i), bisect_right(totals, a, key=lambda x: x // 2)
+
+
+def binary_search_in_filtered(xs: Numbers, a: int):
+    positions = [i for i, x in enumerate(xs) if x]
+    return positions[: bisect_right(positions, a)], bisect_left(positions, a, 0, len(positions) // 2)
+
+
+def more_iterators(xs: Numbers, ys: Numbers, a: int):
+    return (
+        list(dropwhile(lambda x: x != a, xs)),
+        list(filterfalse(None, xs)),
+        list(starmap(Pair, enumerate(xs))),
+        list(accumulate(xs, initial=a)),
+        sum(takewhile(bool, map(operator.eq, xs, ys))),
+        list(islice(xs, a, None)),
+    )
+
+
+def operators_as_functions(a: int, b: int):
+    tests = (operator.eq, operator.ne, operator.lt, operator.le, operator.gt, operator.ge, operator.add, operator.sub)
+    return [test(a, b) for test in tests], divmod(a, b)
+
+
+def partial_functions(point: Point, a: int):
+    return partial(point.moved, by=a)(), partial(Pair, a, right=1)(right=2), operator.attrgetter("left.x")(Pair(point))
 
 
 # Sets

@@ -1,6 +1,9 @@
 """Any options, any state and any input of a step. Everything that the proof of a step assumes is in this file."""
 
-from collections.abc import Mapping
+import sys
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any
 
 import z3
 
@@ -11,7 +14,7 @@ from raftproof.interpreter.calls import Interpreter
 from raftproof.interpreter.conversion import arbitrary, field_types, has_type
 from raftproof.interpreter.operators import equal
 from raftproof.interpreter.path import for_all, path
-from raftproof.interpreter.sequences import exists
+from raftproof.interpreter.sequences import exists, length
 from raftproof.interpreter.terms import BOOL, Term, all_of, negation
 from raftproof.interpreter.values import Items, Record, Union, cases
 from raftproof.prove.code import lemmas
@@ -56,6 +59,13 @@ def assume_lemmas(spec: SpecState, *groups: Mapping[str, Expression]) -> None:
     path.assume(*(spec.value(formula, m=RECEIVED) for group in groups for formula in group.values()))
 
 
+def made_with(
+    make: Callable[..., Any], servers: Term, max_append_entries: Term, max_append_bytes: Term, **others: Term
+) -> Any:
+    """Call a constructor as a server does. Other rules may have other names for the first three parameters."""
+    return make(servers, max_append_entries, max_append_bytes, **others)
+
+
 def any_raft(interpreter: Interpreter, variant: type[Raft]) -> Record:
     """Return the rules with any valid options."""
     servers = OPTIONS["servers"]
@@ -63,8 +73,7 @@ def any_raft(interpreter: Interpreter, variant: type[Raft]) -> Record:
     first = configuration(FIRST)
     path.assume(for_all(lambda p: first.voters.has(p) == all_of(p >= 0, p < servers)))
     path.assume(*(for_all(lambda p: negation(each.has(p))) for each in (first.learners, first.removed)))  # noqa: B023
-    *positional, spares, pre_vote = OPTIONS.values()
-    rules = interpreter.call(variant, *positional, spares=spares, pre_vote=pre_vote)
+    rules = made_with(partial(interpreter.call, variant), **OPTIONS)
     made = interpreter.attribute(rules, "first_configuration")
     path.require(
         "the first voters are 0 to servers - 1", all_of(has_type(made, core.Configuration), equal(made, first))
@@ -81,6 +90,7 @@ def any_state(spec: SpecState, leads: bool) -> Record:
     state = with_leadership(state, leads).but(log=record(core.Log, Items([]), saved, Items([])))
     state = state.but(**determined_fields(spec, state))
     path.assume(is_id(n), *configurations_are_valid())
+    path.assume(length(state.next_index) <= sys.maxsize)  # as of every tuple
     assume_lemmas(spec, lemmas.OF_SERVER, lemmas.OF_ROUNDS)
     path.assume(*(condition for _, condition in server_conditions(spec, state)))
     path.assume(negation(exists(state.confirmed_reads, lambda read: negation(is_confirmed(spec, n, read)))))

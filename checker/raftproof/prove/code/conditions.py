@@ -7,32 +7,33 @@ From a state that is related to one of the specification, and for any input:
 - each message that it sends and each read that it answers is justified by these actions;
 - a change of term, vote or log is written first, and completely;
 - the state machine gets exactly the newly committed entries, in order;
-- a leader appends, and a follower forwards, only a client's request.
+- it keeps its `contract` with the driver: requests, timers, elections and limits.
 """
 
 import ast
 import re
-from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import cache
 from types import FunctionType
-from typing import Any, get_args
+from typing import Any, get_args, get_type_hints
 
 from raftimpl.core import checks
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
-from raftimpl.core.types import Membership, Role
+from raftimpl.core.types import Role
 from raftproof.interpreter.calls import Interpreter
-from raftproof.interpreter.conversion import has_type, lifted, narrowed
-from raftproof.interpreter.operators import contains, equal
+from raftproof.interpreter.conversion import arbitrary, has_type, lifted, narrowed
+from raftproof.interpreter.operators import as_set, contains, equal
 from raftproof.interpreter.path import NoValueError, Place, UnsupportedError, for_all, path
-from raftproof.interpreter.sequences import count, length, offset, truth
+from raftproof.interpreter.sequences import count, greater, length, offset, truth
 from raftproof.interpreter.source import definition_of
 from raftproof.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
 from raftproof.interpreter.values import ASCENDING, Items, Part, Record, Value, cases, kind
 from raftproof.prove.code.assumptions import any_input, any_raft, any_state, with_leadership
-from raftproof.prove.code.explanation import Explanation, answer_read, confirm_read, of_class, sent
+from raftproof.prove.code.contract import SymbolicCall, require_contract
+from raftproof.prove.code.explanation import Explanation, answer_read, confirm_read
 from raftproof.prove.code.lemmas import EXTENDED
+from raftproof.prove.code.outputs import each_item, of_class, sent
 from raftproof.prove.code.relation import (
     APPENDS,
     carried_fields,
@@ -57,6 +58,9 @@ from raftproof.prove.code.spec_state import (
 )
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
+
+QUESTIONS = ("configuration", "peers", "is_quorum")
+"""The rules that a server calls besides `start` and `step`."""
 
 
 @dataclass
@@ -111,7 +115,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
     require_applied(spec, before.commit_index, after, outputs)
     simple = after.but(**determined_fields(spec, after))  # proved equal by now, and much easier for the solver
     require_durable(interpreter, before, after, simple, outputs)
-    require_requested(given, explanation.appended, outputs, members)
+    require_contract(SymbolicCall(before, members, given, after, outputs, explanation.appended))
     for name, holds in checks.INVARIANTS.items():
         if holds is not checks.persist_first:  # it compares lists of all outputs; `require_durable` says the same
             is_kept = truth(interpreter.call(holds, before, result.but(state=simple)))
@@ -120,7 +124,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
 
 def restart(seen: SymbolicStep, leads: bool) -> None:
-    """Require that a server that crashes starts in a related state."""
+    """Require that a server that crashes starts in a related state, also if its driver has saved a commit index."""
     interpreter = interpreter_for(seen.variant)
     spec = SpecState()
     rules = any_raft(interpreter, seen.variant)
@@ -128,9 +132,24 @@ def restart(seen: SymbolicStep, leads: bool) -> None:
     seen.result = interpreter.call(interpreter.attribute(rules, "start"), SERVER, durable(before))
     state = with_type("the state after a restart", seen.result, core.ServerState)
     restored = before.log.snapshot.last_included_index  # the driver gives its state machine the snapshot
-    spec.take("Restart", commit=state.commit_index, i=restored)
+    saved = path.unknown("saved_commit_index")  # and the entries up to this index
+    path.assume(saved <= before.commit_index)
+    state = state.but(commit_index=greater(state.commit_index, saved))
+    spec.take("Restart", commit=state.commit_index, i=greater(restored, saved))
     require_related(spec, leading_or_not(state))
     path.require("a server that restarts has no confirmed read", negation(truth(state.confirmed_reads)))
+
+
+def questions(seen: SymbolicStep, leads: bool) -> None:
+    """Require that the other rules that a server calls raise nothing. Being supported, they also change nothing."""
+    interpreter = interpreter_for(seen.variant)
+    rules = any_raft(interpreter, seen.variant)
+    state = any_state(SpecState(), leads)
+    servers = as_set(arbitrary(frozenset[int], "servers"), set)
+    for name in QUESTIONS:
+        arguments = (state, servers) if name == "is_quorum" else (state,)
+        answer = interpreter.call(interpreter.attribute(rules, name), *arguments)
+        with_type(f"the result of {name}", answer, get_type_hints(getattr(Raft, name))["return"])
 
 
 def first_start(seen: SymbolicStep) -> None:
@@ -185,14 +204,6 @@ def require_related(spec: SpecState, state: Record) -> None:
 # Outputs
 
 
-def each_item(parts: list[Part]) -> Iterator[Record]:
-    """Yield an arbitrary item of each part. The body of the caller's loop runs under the guard that it exists."""
-    for part in parts:
-        x = None if part.is_single else path.unknown("position")
-        with path.under(as_z3(part.keep if part.is_single else part.has(x))):
-            yield part.item if part.is_single else part.at(x)
-
-
 def require_outputs_justified(spec: SpecState, after: Record, outputs: Items) -> None:
     """Justify each message, confirmed read and answer by actions of its own.
 
@@ -237,6 +248,9 @@ def require_durable(interpreter: Interpreter, before: Record, after: Record, sim
             if path.fork(write.keep):
                 path.require("Persist is the first output", negation(truth(Items(outputs.parts[:position]))))
                 path.require("Persist writes a change", negation(equal(disk, durable(after))))
+                for has_snapshot, saved in cases(write.item.snapshot):
+                    is_empty = saved is not None and saved.last_included_index < 1
+                    path.require("Persist has no empty snapshot", negation(all_of(has_snapshot, is_empty)))
                 disk = interpreter.call(persisted, disk, write.item)
                 path.place = Place()
                 is_in_log = all_of(
@@ -279,48 +293,3 @@ def require_in_order(indexes: Part, applied: Term, commit: Term) -> Term:
     is_exact = for_all(lambda i: contains(Items([indexes]), i) == all_of(applied < i, i <= last))
     path.require("Apply outputs are in order", all_of(last >= applied, is_exact))
     return last
-
-
-# Requests
-
-
-def require_requested(given: Record, appended: Record | None, outputs: Items, members: Record) -> None:
-    """Require that entries and forwarded requests are those of a client. The specification allows any entry."""
-    request = given.message if given.cls is core.Receive else given
-    if request.cls not in (core.ClientRequest, core.ForwardedRequest):
-        request = record(core.ClientRequest, None, None)  # the no-op of a new leader
-    forwards = sent(outputs, core.ForwardedRequest)
-    for output in each_item(forwards):
-        require_fields(
-            "a forwarded request is the client's: ",
-            output.message,
-            {"command": request.command, "change": request.change},
-        )
-    has_effect = any_of(appended is not None, truth(Items(forwards)))
-    for _ in each_item(of_class(outputs.parts, core.RefuseNoLeader)):
-        path.require("a refused request has no effect", negation(has_effect))
-    if appended is not None:
-        path.require("the new entry has the requested command", equal(appended.command, request.command))
-        for is_change, change in cases(request.change):
-            for is_new, new in cases(appended.configuration):
-                is_right = change is new if change is None or new is None else is_changed(members, change, new)
-                path.require("the new entry has the requested members", implies(all_of(is_change, is_new), is_right))
-
-
-def is_changed(old: Record, change: Record, new: Record) -> Term:
-    """Return whether a configuration is the result of a change. A voter that should become a learner stays a voter."""
-    server = change.server
-    removes = equal(change.to, Membership.REMOVED)
-    promotes = equal(change.to, Membership.VOTER)
-    wanted = {
-        "voters": all_of(negation(removes), any_of(promotes, old.voters.has(server))),
-        "learners": all_of(
-            negation(removes), negation(promotes), any_of(old.learners.has(server), negation(old.voters.has(server)))
-        ),
-        "removed": removes,
-    }
-
-    def is_right(p: Term, name: str) -> Term:
-        return new.fields[name].has(p) == if_else(p == server, wanted[name], old.fields[name].has(p))
-
-    return for_all(lambda p: all_of(*(is_right(p, name) for name in wanted)))

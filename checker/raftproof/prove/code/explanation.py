@@ -4,39 +4,24 @@ A wrong proposal only makes a proof fail: the guards and the effects are those o
 """
 
 from collections.abc import Callable
-from dataclasses import replace
+
+import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
 from raftproof.interpreter.operators import equal
 from raftproof.interpreter.path import choose, path
-from raftproof.interpreter.sequences import backwards, exists, first, length, name_of, truth
+from raftproof.interpreter.sequences import backwards, first, length, name_of, truth
 from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
 from raftproof.interpreter.values import Items, Part, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import RECEIVED, SENDER
+from raftproof.prove.code.outputs import sends, sent
 from raftproof.prove.code.relation import APPENDS, by_server, command, has_role, last_index
 from raftproof.prove.code.spec_state import CONFIGURATION, ENTRY, READ_OF, SETS_OF, SpecState, is_valid
 from raftspec import raft
 
-
-def of_class(parts: list[Part], cls: type) -> list[Part]:
-    """Return the items that are records of a class."""
-    return [
-        replace(part, item=value, keep=all_of(part.keep, condition))
-        for part in parts
-        for condition, value in cases(part.item)
-        if value.cls is cls
-    ]
-
-
-def sent(outputs: Items, cls: type) -> list[Part]:
-    """Return the Send outputs with a message of a class."""
-    return [
-        replace(part, item=part.item.but(message=message), keep=all_of(part.keep, condition))
-        for part in of_class(outputs.parts, core.Send)
-        for condition, message in cases(part.item.message)
-        if message.cls is cls
-    ]
+NEW_CONFIGURATION = z3.Const("new_configuration", CONFIGURATION)
+"""The configuration of the entry that a step appends. It appends at most one."""
 
 
 def voters(spec: SpecState, test: Callable[[Term], Term]) -> Set:
@@ -74,9 +59,6 @@ class Explanation:
         commit = spec.commit_index(spec.n)
         spec.take("Apply", spec.applied(spec.n) < commit, i=commit)
 
-    def _sends(self, cls: type, test: Callable[[Record], Term] = lambda _: True) -> Term:
-        return exists(Items(sent(self._outputs, cls)), lambda output: test(output.message))
-
     def _campaign(self) -> None:
         spec = self._spec
         spec.take("Timeout", self._after.current_term > spec.term)
@@ -90,9 +72,9 @@ class Explanation:
         request = self._input
         if request.cls in (core.RequestVote, core.RequestPreVote):
             asked = {"c": SENDER, "i": request.last_log_index, "u": request.last_log_term}
-            votes = self._sends(core.RequestVoteResponse, lambda response: response.vote_granted)
+            votes = sends(self._outputs, core.RequestVoteResponse, lambda response: response.vote_granted)
             spec.take("HandleRequestVote", votes, **asked)
-            would_vote = self._sends(core.PreVoteResponse, lambda response: response.vote_granted)
+            would_vote = sends(self._outputs, core.PreVoteResponse, lambda response: response.vote_granted)
             spec.take("HandleRequestPreVote", would_vote, t=request.term + 1, **asked)
 
     def _win(self) -> None:
@@ -119,7 +101,7 @@ class Explanation:
             return if_else(*choose(j, conflicts, -j), end)
 
         spec.take("StepDown", all_of(spec.candidate(n), negation(has_role(self._after, Role.CANDIDATE))), m=RECEIVED)
-        accepts = self._sends(core.AppendEntriesResponse, lambda response: response.success)
+        accepts = sends(self._outputs, core.AppendEntriesResponse, lambda response: response.success)
         spec.take("HandleAppendEntries", accepts, m=RECEIVED, k=first_conflict)
         spec.take("AcknowledgeReads")
 
@@ -173,7 +155,7 @@ def first_of(parts: list[Part]) -> Record:
 def new_entry(spec: SpecState, made: Record) -> Term:
     """Return the specification's entry for one that the leader appends. It exists if the configuration is valid."""
     e = path.unknown("entry", ENTRY)
-    g = path.unknown("configuration", CONFIGURATION)
+    g = NEW_CONFIGURATION
     for _, members in cases(made.configuration):
         if members is not None:
             has_members = all_of(*(SETS_OF[name](g) == name_of(each) for name, each in members.fields.items()))

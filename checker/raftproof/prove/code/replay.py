@@ -22,8 +22,9 @@ from raftproof.interpreter.sequences import length, truth
 from raftproof.interpreter.terms import Term, all_of, any_of, implies, negation
 from raftproof.interpreter.values import Record, cases
 from raftproof.prove.code import lemmas
-from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER
+from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
 from raftproof.prove.code.conditions import SymbolicStep
+from raftproof.prove.code.explanation import NEW_CONFIGURATION
 from raftproof.prove.code.relation import IS_NO_OP
 from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
 
@@ -144,7 +145,7 @@ def search_for(seen: SymbolicStep, size: Size) -> Search:
     read_ids += [(origin, request.request_id) for origin in (SERVER, SENDER) if "request_id" in request.fields]
     domains = {
         "Int": [*range(max(size.ids + 1, size.entries + 2)), *(size.indexes if size.is_far else ())],
-        "Configuration": [FIRST, *map(spec.configuration_of, entries)],
+        "Configuration": [FIRST, NEW_CONFIGURATION, *map(spec.configuration_of, entries)],
         "Read": [READ_OF(*each) for each in read_ids],
     }
     ids = [SERVER, SENDER, *(read.origin for read in reads)]
@@ -221,8 +222,7 @@ def replayed(seen: SymbolicStep, example: Example) -> Replay | None:
     outer_tracer = sys.gettrace()
     sys.settrace(tracer(seen.variant, replay.calls))
     try:
-        values = list(options.values())
-        rules = seen.variant(values[0], values[1], values[2], spares=values[3], pre_vote=values[4])  # as commands do
+        rules = made_with(seen.variant, **options)
         replay.rules = rules
         before = replay.before
         replay.result = (

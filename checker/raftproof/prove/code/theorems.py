@@ -50,6 +50,10 @@ def start_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
     yield from (partial(conditions.restart, seen, leads) for leads in (False, True))
 
 
+def question_parts(seen: SymbolicStep) -> Iterator[ProofPart]:
+    return (partial(conditions.questions, seen, leads) for leads in (False, True))
+
+
 COSTS = {
     core.ClientRequest: 3,
     core.ForwardedRequest: 4,
@@ -65,6 +69,7 @@ THEOREMS = {
     theorem.name: theorem
     for theorem in (
         CodeTheorem("Start", "A server starts for the first time, or from its disk after a crash.", start_parts),
+        CodeTheorem("Questions", "A driver asks for the members, or whether some are a quorum.", question_parts),
         *map(about_input, sorted(INPUTS, key=lambda cls: COSTS.get(cls, 0))),
         CodeTheorem(
             "Lemmas", "The facts that the steps rely on follow from the invariant.", lambda _: argument.lemma_parts()

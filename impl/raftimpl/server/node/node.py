@@ -352,7 +352,7 @@ class Node:
         before = self.state
         try:
             is_useless = isinstance(input, core.Receive) and not is_useful(before, input, clock, self._reads)
-            if is_useless or self._is_stale_change(input):
+            if is_useless or self._is_stale_change(input) or self._is_stale_transfer(input):
                 return
             step = self.raft.step(before, input)
             self.require(before, step)
@@ -379,6 +379,13 @@ class Node:
         is_leader = self.state.role is core.Role.LEADER
         if is_leader != (before.role is core.Role.LEADER):
             self.lessor.on_role_change(self.machine.store, is_leader)
+
+    def _is_stale_transfer(self, input: core.Input) -> bool:
+        """Whether the target is no voter any more. The proof of the code assumes that the core gets no such input."""
+        log = self.state.log
+        return isinstance(input, core.TransferLeadership) and (
+            input.target not in (log.configuration_at(log.last_index) or self.raft.first_configuration).voters
+        )
 
     def _is_stale_change(self, input: core.Input) -> bool:
         request = input.message if isinstance(input, core.Receive) else input

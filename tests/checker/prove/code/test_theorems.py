@@ -13,27 +13,31 @@ from raftproof.interpreter.sequences import cardinality
 from raftproof.interpreter.terms import all_of
 from raftproof.prove import CodeOptions, prove_code
 from raftproof.prove.code import argument, spec_state
+from raftproof.prove.code.assumptions import OPTIONS, made_with
+from raftproof.prove.code.conditions import QUESTIONS
 from raftproof.prove.code.theorems import CodeOutcome, prove_theorem
 from raftproof.raft.mutants import MUTANTS
 from tests.checker.prove.code.wrong_rules import WRONG
+from tests.conftest import ROOT
 
 UNSAFE = {
     "Start": "forget-snapshot",
     "RequestVote": "vote-for-whoever-asks-first compare-index-only compare-term-only never-persist-vote "
-    "persist-vote-later send-before-persist forget-log last-term-of-no-entry sticky-server-grants-votes",
+    "persist-vote-later send-before-persist forget-log last-term-of-no-entry sticky-server-grants-votes "
+    "never-reset-timer",
     "RequestVoteResponse": "count-old-votes half-rounded-down half-rounded-up members-from-file",
     "AppendEntriesResponse": "commit-old-terms count-old-refusals match-goes-back every-rejection-backs-up "
     "count-learners old-term-confirms-read",
     "InstallSnapshot": "step-down-clears-vote snapshot-sets-term snapshot-drops-suffix install-stale-snapshot "
     "snapshot-keeps-conflict snapshot-keeps-old-members snapshot-not-restored",
-    "HeartbeatTimeout": "snapshot-one-too-late",
-    "CheckQuorum": "step-aside-clears-vote",
+    "HeartbeatTimeout": "snapshot-one-too-late unlimited-batch",
+    "CheckQuorum": "step-aside-clears-vote isolated-leader-stays",
     "ReadRequest": "read-before-own-commit late-heartbeat-confirms read-without-confirming learner-confirms-leader "
     "read-locally-without-leader",
     "Compact": "compact-uncommitted snapshot-has-uncommitted-members",
     "ElectionTimeout": "campaigning-leader-sends-heartbeats",
     "AppendEntries": "truncate-always heartbeat-truncates no-consistency-check commit-beyond-match commit-goes-back "
-    "append-behind-snapshot followers-apply-garbage",
+    "append-behind-snapshot followers-apply-garbage rejection-keeps-timer",
     "ClientRequest": "overwrite-uncommitted change-while-pending change-before-own-commit",
 }
 """For each mutant that breaks safety, a theorem that fails."""
@@ -42,15 +46,13 @@ THEOREM_OF = {name: theorem for theorem, names in UNSAFE.items() for name in nam
 INCONCLUSIVE = {"compact-uncommitted"}
 """It calls a decoder in C."""
 
-NOT_ABOUT_SAFETY = {"never-reset-timer", "rejection-keeps-timer", "isolated-leader-stays", "unlimited-batch"}
-
 
 def result_of(variant: type[Raft], theorem: str, compare: bool = False) -> CodeOutcome:
     return prove_theorem(variant, CodeOptions(compare=compare), theorem)
 
 
 @pytest.mark.parametrize(
-    "theorem", ["Start", "RequestVote", "Lemmas", "Quorums", "Other servers", "Induction", "Safety"]
+    "theorem", ["Start", "Questions", "RequestVote", "Lemmas", "Quorums", "Other servers", "Induction", "Safety"]
 )
 def test_a_part_of_the_proof(theorem: str) -> None:
     result = result_of(Raft, theorem, compare=True)
@@ -81,7 +83,7 @@ def test_an_unsafe_mutant_is_refuted(name: str) -> None:
 
 def test_all_unsafe_mutants_are_tried() -> None:
     unsafe = {name for name, each in MUTANTS.items() if each.violates not in (None, "Progress", "Availability")}
-    assert THEOREM_OF.keys() == unsafe - NOT_ABOUT_SAFETY
+    assert THEOREM_OF.keys() == unsafe
 
 
 @pytest.mark.thorough
@@ -112,6 +114,16 @@ def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
 def test_the_proof_stops_at_the_first_refutation() -> None:
     proof = prove_code(MUTANTS["forget-snapshot"].variant)
     assert (proof.verdict, len(proof.results)) == ("refuted", 1)
+
+
+def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
+    trees = [ast.parse(file.read_text()) for file in (ROOT / "impl/raftimpl/server").rglob("*.py")]
+    nodes = [node for tree in trees for node in ast.walk(tree)]
+    used = {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value).endswith("raft")}
+    assert used == {"start", "step", "first_configuration", *QUESTIONS}
+    (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "build.raft")
+    shape = made_with(lambda *positional, **keywords: (len(positional), list(keywords)), **OPTIONS)
+    assert (len(made.args), [each.arg for each in made.keywords]) == shape
 
 
 # The argument can fail

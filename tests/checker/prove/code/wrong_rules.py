@@ -2,6 +2,8 @@
 # ruff: noqa
 """Wrong rules that must never be proved. Each names the theorem that fails, and whether it must be refuted."""
 
+import enum
+
 from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
@@ -226,3 +228,160 @@ class OtherFirstVoters(Raft):
     def __init__(self, servers, *arguments, **keywords):
         super().__init__(servers, *arguments, **keywords)
         self.first_configuration = Configuration(frozenset(range(1 if self.pre_vote else servers)))
+
+
+# The server does more than call `step`
+
+
+class Careless(Raft):
+    def __init__(self, *arguments, **keywords):
+        super().__init__(*arguments, **keywords)
+        self.careless = False
+
+    def has_vote_for(self, state, candidate):
+        return self.careless or super().has_vote_for(state, candidate)
+
+
+@wrong("Questions", "inconclusive")
+class ChangedByItsTimer(Careless):
+    """Only the server's timer calls is_quorum with the state of a leader."""
+
+    def is_quorum(self, state, servers):
+        if state.role is Role.LEADER:
+            self.careless = True
+        return super().is_quorum(state, servers)
+
+    def is_read_confirmed(self, state, read):
+        answered = (server for server, acked in enumerate(state.acked_round) if acked >= read.read_round)
+        return Raft.is_quorum(self, state, {state.id, *answered})
+
+
+@wrong("Start")
+class NoticesTheSavedCommitIndex(Raft):
+    """Node.__init__ raises commit_index, which takes this state out of the relation."""
+
+    def start(self, server, disk=EMPTY_DISK):
+        state = super().start(server, disk)
+        is_learner = server in self.configuration(state).learners
+        return replace(state, role=Role.PRE_CANDIDATE) if is_learner and disk.log.changes else state
+
+    def handle_message(self, state, input):
+        if (
+            isinstance(input.message, RequestVote)
+            and state.role is Role.PRE_CANDIDATE
+            and state.id not in self.configuration(state).voters
+            and self.is_last_change_committed(state)
+        ):
+            return Step(state, (Send(input.sender, RequestVoteResponse(input.message.term, True)),))
+        return super().handle_message(state, input)
+
+
+@wrong("RequestVote")
+class AlwaysWritesItsSnapshot(Raft):
+    """DataDir.append refuses the empty snapshot, and the server stops."""
+
+    def durable_writes(self, before, after):
+        return tuple(replace(write, snapshot=after.log.snapshot) for write in super().durable_writes(before, after))
+
+
+@wrong("AppendEntries")
+class HintOf65Bits(Raft):
+    """The encoder raises OverflowError."""
+
+    def conflict_hint(self, log, prev_log_index):
+        return super().conflict_hint(log, prev_log_index)[0], 2**64
+
+
+# Corners of Python
+
+
+@wrong("RequestVote", "inconclusive")
+class TwoSupers(Raft):
+    def has_vote_for(self, state, candidate):
+        return super() != super() or super().has_vote_for(state, candidate)
+
+
+class Token:
+    __struct_fields__ = ()
+
+
+@wrong("RequestVote", "inconclusive")
+class FakeStruct(Raft):
+    def has_vote_for(self, state, candidate):
+        return Token() != Token() or super().has_vote_for(state, candidate)
+
+
+class Noted:
+    def __init__(self):
+        self.note = 1
+
+
+class NotedTuple(Noted, tuple):
+    pass
+
+
+@wrong("RequestVote", "inconclusive")
+class TupleWithAMixin(Raft):
+    def has_vote_for(self, state, candidate):
+        return not NotedTuple() or super().has_vote_for(state, candidate)
+
+
+class Policy:
+    trusts = False
+
+    def __init__(self, value):
+        self.trusts = value == "fast"
+
+
+class Mode(Policy, enum.Enum):
+    SAFE = "safe"
+    FAST = "fast"
+
+
+@wrong("RequestVote", "inconclusive")
+class EnumWithAMixin(Raft):
+    def has_vote_for(self, state, candidate):
+        return Mode.FAST.trusts or super().has_vote_for(state, candidate)
+
+
+class Level(enum.Enum):
+    LOW = 1
+
+
+Level.trusts = False
+Level.LOW.trusts = True
+
+
+@wrong("RequestVote", "inconclusive")
+class EnumMemberWithAnAttribute(Raft):
+    def has_vote_for(self, state, candidate):
+        return Level.LOW.trusts or super().has_vote_for(state, candidate)
+
+
+class NotCallable:
+    __bool__ = True
+
+
+@wrong("RequestVote", "inconclusive")
+class SpecialMethodThatIsData(Raft):
+    """CPython raises TypeError."""
+
+    def has_vote_for(self, state, candidate):
+        return bool(NotCallable()) and super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote")
+class RepeatsTooFewTimes(Raft):
+    """CPython raises OverflowError."""
+
+    def has_vote_for(self, state, candidate):
+        return bool((0,) * -(2**64)) or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote")
+class DefaultOfAnotherKind(Raft):
+    def has_vote_for(self, state, candidate, careless=True):
+        return careless or super().has_vote_for(state, candidate)
+
+
+DefaultOfAnotherKind.has_vote_for.__kwdefaults__ = {"careless": False}

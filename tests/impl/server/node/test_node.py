@@ -2,7 +2,7 @@
 
 import asyncio
 from statistics import median
-from unittest.mock import Mock
+from unittest.mock import Mock, patch
 
 import pytest
 
@@ -11,6 +11,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import AppendEntries, AppendEntriesResponse, RequestVoteResponse, Role
 from raftimpl.server.config.limits import Limits
 from raftimpl.server.errors import DiskError
+from raftimpl.server.membership import removal
 from raftimpl.server.node.lessor import MIN_STALE_DEADLINES, Lessor
 from raftimpl.server.node.node import Node
 from raftimpl.store.errors import RequestError
@@ -396,6 +397,25 @@ async def test_leadership_is_transferred() -> None:
         await asyncio.gather(*writing)
         with pytest.raises(RequestError, match="not leader"):
             await leader.move_leader(target)
+
+
+@in_virtual_time
+async def test_the_core_gets_no_transfer_to_a_server_whose_removal_has_begun() -> None:
+    """The proof of the code assumes this."""
+    async with nodes() as world:
+        leader = await world.leader()
+        await leader.write(Put(KEY))
+        target = (leader.state.id + 1) % 3
+        world.isolate(leader.state.id)
+        removing = asyncio.create_task(leader.change_member(removal(leader.roster, target + 1)))
+        await asyncio.sleep(TIMING.heartbeat_interval)
+        with patch.object(leader.raft, "step", wraps=leader.raft.step) as step:
+            for each in (target, leader.state.id):
+                leader.enqueue(core.TransferLeadership(each))
+            await asyncio.sleep(TIMING.heartbeat_interval)
+        removing.cancel()
+        transfers = [call.args[1] for call in step.call_args_list if isinstance(call.args[1], core.TransferLeadership)]
+        assert transfers == [core.TransferLeadership(leader.state.id)]
 
 
 async def write_all_the_time(node: Node) -> None:

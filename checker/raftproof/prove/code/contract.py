@@ -1,0 +1,152 @@
+"""The core's contract with its driver, on which the specification is silent: requests, timers, elections and limits.
+
+`raftproof.raft.properties.contract` checks the same in explorations. One clause of it is not proved, the limit of bytes
+in a message: the interpreter knows no laws of sums.
+"""
+
+from typing import NamedTuple
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import MAX_INT64
+from raftimpl.core.types import Membership, Role
+from raftproof.interpreter.operators import equal
+from raftproof.interpreter.path import for_all, path
+from raftproof.interpreter.sequences import cardinality, length
+from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
+from raftproof.interpreter.values import Items, Record, cases, set_of
+from raftproof.prove.code.assumptions import OPTIONS, SENDER
+from raftproof.prove.code.outputs import each_item, has_output, sends, sent
+from raftproof.prove.code.relation import APPENDS, has_role, last_index, record
+
+
+class SymbolicCall(NamedTuple):
+    """A step. `members` is the configuration before it, and `appended` the entry that a leader has appended."""
+
+    before: Record
+    members: Record
+    given: Record
+    after: Record
+    outputs: Items
+    appended: Record | None
+
+    @property
+    def input(self) -> Record:
+        """The message itself if there is a sender, else the timeout or the request."""
+        return self.given.message if self.given.cls is core.Receive else self.given
+
+    @property
+    def starts_election(self) -> Term:
+        return all_of(self.after.current_term > self.before.current_term, sends(self.outputs, core.RequestVote))
+
+    def grants(self, response: type) -> Term:
+        return sends(self.outputs, response, lambda message: message.vote_granted)
+
+    def keeps(self, *fields: str) -> Term:
+        return all_of(*(equal(self.before.fields[name], self.after.fields[name]) for name in fields))
+
+
+def require_contract(call: SymbolicCall) -> None:
+    require_requested_entry(call)
+    require_timer_follows_leader(call)
+    require_no_disruption(call)
+    if call.input.cls is core.CheckQuorum:
+        path.require("a leader that hears no quorum steps down", call.after.role is not Role.LEADER)
+    if call.input.cls is core.Compact:
+        compacted = call.after.log.snapshot.last_included_index
+        path.require("a compaction takes effect", compacted >= call.input.last_included_index)
+    require_limits(call)
+
+
+def require_limits(call: SymbolicCall) -> None:
+    # The specification bounds all other numbers, and they only grow in steps of 1.
+    greatest = (MAX_INT64, call.after.current_term, last_index(call.after.log) + 1)
+    for output in each_item(sent(call.outputs, core.AppendEntriesResponse)):
+        for name in ("index", "conflict_index", "conflict_term"):
+            path.require(f"{name} has 64 bits", any_of(*(output.message.fields[name] <= each for each in greatest)))
+    for output in each_item(sent(call.outputs, core.AppendEntries)):
+        is_within_limit = length(output.message.entries) <= OPTIONS["max_append_entries"]
+        path.require("a message has at most max_append_entries entries", is_within_limit)
+
+
+def require_timer_follows_leader(call: SymbolicCall) -> None:
+    resets = has_output(call.outputs, core.ResetElectionTimer)
+    hears_leader = call.input.cls in APPENDS and call.input.term >= call.before.current_term
+    votes = call.grants(core.RequestVoteResponse)
+    has_new_vote = all_of(votes, negation(call.keeps("current_term", "voted_for")))
+    path.require("a server that hears its leader knows it", implies(hears_leader, equal(call.after.leader_id, SENDER)))
+    path.require(
+        "a server that hears its leader, votes or starts an election resets its timer",
+        implies(any_of(hears_leader, has_new_vote, call.starts_election), resets),
+    )
+    if resets is not False and call.input.cls not in (core.ElectionTimeout, core.ReadIndexResponse):
+        # An input that changes nothing can come again and again, and so stop the only server that can win.
+        has_changed = negation(call.keeps("current_term", "voted_for", "role", "leader_id", "votes_granted"))
+        has_reason = any_of(hears_leader, votes, call.before.role is Role.LEADER, has_changed)
+        path.require("a server resets its timer only for a reason", implies(resets, has_reason))
+
+
+def require_no_disruption(call: SymbolicCall) -> None:
+    if call.input.cls in (core.RequestVote, core.RequestPreVote):
+        must_ignore = all_of(call.given.hears_leader, negation(call.input.fields.get("is_transfer", False)))
+        grants = any_of(call.grants(core.RequestVoteResponse), call.grants(core.PreVoteResponse))
+        ignores = all_of(negation(grants), call.keeps("current_term"))
+        path.require("a server that hears a leader ignores candidates", implies(must_ignore, ignores))
+    if call.input.cls is core.TimeoutNow or not sent(call.outputs, core.RequestVote):
+        return
+    with path.under(call.starts_election):
+        claims_transfer = sends(call.outputs, core.RequestVote, lambda request: request.is_transfer)
+        path.require("a leader starts no election", call.before.role is not Role.LEADER)
+        path.require("only TimeoutNow starts an election for the leader", negation(claims_transfer))
+        path.require("with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won_pre_vote(call)))
+
+
+def has_won_pre_vote(call: SymbolicCall) -> Term:
+    before = call.before
+    granted = record(core.PreVoteResponse, before.current_term, True)
+    counts = all_of(has_role(before, Role.PRE_CANDIDATE), equal(call.input, granted))
+
+    def has_granted(p: Term) -> Term:
+        return any_of(p == before.id, all_of(counts, any_of(p == SENDER, before.votes_granted.has(p))))
+
+    voters = call.members.voters
+    return 2 * cardinality(set_of(lambda p: all_of(voters.has(p), has_granted(p)))) > cardinality(voters)
+
+
+def require_requested_entry(call: SymbolicCall) -> None:
+    """Require that entries and forwarded requests are those of a client. The specification allows any entry."""
+    request = call.input
+    appended = call.appended
+    if request.cls not in (core.ClientRequest, core.ForwardedRequest):
+        request = record(core.ClientRequest, None, None)  # the no-op of a new leader
+    for output in each_item(sent(call.outputs, core.ForwardedRequest)):
+        for name in ("command", "change"):
+            is_same = equal(output.message.fields[name], request.fields[name])
+            path.require(f"a forwarded request is the client's: {name}", is_same)
+    has_effect = any_of(appended is not None, sends(call.outputs, core.ForwardedRequest))
+    is_refused = has_output(call.outputs, core.RefuseNoLeader)
+    path.require("a refused request has no effect", implies(is_refused, negation(has_effect)))
+    if appended is not None:
+        path.require("the new entry has the requested command", equal(appended.command, request.command))
+        for is_change, change in cases(request.change):
+            for is_new, new in cases(appended.configuration):
+                is_right = change is new if change is None or new is None else is_changed(call.members, change, new)
+                path.require("the new entry has the requested members", implies(all_of(is_change, is_new), is_right))
+
+
+def is_changed(old: Record, change: Record, new: Record) -> Term:
+    """Return whether a configuration is the result of a change. A voter that should become a learner stays a voter."""
+    server = change.server
+    removes = equal(change.to, Membership.REMOVED)
+    promotes = equal(change.to, Membership.VOTER)
+    wanted = {
+        "voters": all_of(negation(removes), any_of(promotes, old.voters.has(server))),
+        "learners": all_of(
+            negation(removes), negation(promotes), any_of(old.learners.has(server), negation(old.voters.has(server)))
+        ),
+        "removed": removes,
+    }
+
+    def is_right(p: Term, name: str) -> Term:
+        return new.fields[name].has(p) == if_else(p == server, wanted[name], old.fields[name].has(p))
+
+    return for_all(lambda p: all_of(*(is_right(p, name) for name in wanted)))

@@ -1,0 +1,47 @@
+"""Selects among the outputs of a step, of which there may be any number."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+
+from raftimpl.core import types as core
+from raftproof.interpreter.path import path
+from raftproof.interpreter.sequences import exists
+from raftproof.interpreter.terms import Term, all_of, as_z3
+from raftproof.interpreter.values import Items, Part, Record, cases
+
+
+def of_class(parts: list[Part], cls: type) -> list[Part]:
+    """Return the items that are records of a class."""
+    return [
+        replace(part, item=value, keep=all_of(part.keep, condition))
+        for part in parts
+        for condition, value in cases(part.item)
+        if value.cls is cls
+    ]
+
+
+def sent(outputs: Items, cls: type) -> list[Part]:
+    """Return the Send outputs with a message of a class."""
+    return [
+        replace(part, item=part.item.but(message=message), keep=all_of(part.keep, condition))
+        for part in of_class(outputs.parts, core.Send)
+        for condition, message in cases(part.item.message)
+        if message.cls is cls
+    ]
+
+
+def sends(outputs: Items, cls: type, test: Callable[[Record], Term] = lambda _: True) -> Term:
+    """Return whether a sent message of a class passes a test."""
+    return exists(Items(sent(outputs, cls)), lambda output: test(output.message))
+
+
+def has_output(outputs: Items, cls: type) -> Term:
+    return exists(Items(of_class(outputs.parts, cls)), lambda _: True)
+
+
+def each_item(parts: list[Part]) -> Iterator[Record]:
+    """Yield an arbitrary item of each part. The body of the caller's loop runs under the guard that it exists."""
+    for part in parts:
+        x = None if part.is_single else path.unknown("position")
+        with path.under(as_z3(part.keep if part.is_single else part.has(x))):
+            yield part.item if part.is_single else part.at(x)
