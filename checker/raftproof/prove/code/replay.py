@@ -123,7 +123,7 @@ def is_excluded(seen: SymbolicStep, goal: Goal, replay: Replay) -> bool:
 
 def agrees_with_cpython(seen: SymbolicStep) -> bool | None:
     """Return whether CPython computes the interpreter's result for an example of a proved path; None without one."""
-    for size in SIZES[:2] if seen.before else ():
+    for size in SIZES:
         example = search_for(seen, size).example()
         replay = example and replayed(seen, example)
         if example and replay:

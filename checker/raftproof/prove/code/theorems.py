@@ -13,7 +13,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.files import write_file
 from raftproof.interpreter import smtlib
-from raftproof.interpreter.path import Goal, Place, TooComplexError, UnsupportedError, path
+from raftproof.interpreter.path import Effort, Goal, Place, TooComplexError, UnsupportedError, path
 from raftproof.prove.code import argument, conditions
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
@@ -117,7 +117,7 @@ class CodeOutcome:
 
     Attributes:
         paths: The number of paths of the code.
-        examples: With `compare`, how many paths had an example on which CPython agrees.
+        examples: With `compare`, how many paths had an example on which CPython agrees. The others are impossible.
         executed: The statements that were interpreted.
     """
 
@@ -229,6 +229,9 @@ class Attempt:
                 f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
             )
 
+        if self.compares and self.paths and not (self.examples or self.doubts):
+            self.doubts.append("no path is possible: the assumptions contradict each other")
+
     def _run(self, part: ProofPart) -> None:
         self.seen.forget()
         part()
@@ -239,11 +242,16 @@ class Attempt:
             goals = list(path.goals)
             self.refutation = refutation(self.seen, goals)
             self.doubts.append(doubt(goals))
-        elif self.compares:
-            agrees = agrees_with_cpython(self.seen)
-            self.examples += bool(agrees)
-            if agrees is False:
-                self.doubts.append("a bug of the interpreter: CPython computes another result on a path")
+        elif self.compares and self.seen.before and not path.proves(False, Effort.QUICK):
+            self._compare_path()
+
+    def _compare_path(self) -> None:
+        agrees = agrees_with_cpython(self.seen)
+        self.examples += bool(agrees)
+        if agrees is False:
+            self.doubts.append("a bug of the interpreter: CPython computes another result on a path")
+        elif agrees is None and not path.proves(False):  # a fork also takes a side that it cannot exclude at once
+            self.doubts.append("a path is proved, but has no small example to compare with CPython")
 
 
 def doubt(goals: list[Goal]) -> str:

@@ -119,8 +119,9 @@ def code_report(subject: str, earlier: Sequence[Outcome], proof: CodeProof, rule
         lines += ["", *refutation_lines(proof.refutation), ""]
     lines.append(theorems_verdict_line(verdict, outcomes))
     if verdict == "proved":
-        compared = f"; CPython agrees on an example of {examples:,} of them" if examples else ""
-        lines.append(f"The code of {rules or 'the core'} has {paths:,} paths{compared}.")
+        lines.append(f"The code of {rules or 'the core'} has {paths:,} paths.")
+        if examples:
+            lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
     assumption = CODE_ASSUMPTION if subject == "code" else None
     if assumption and verdict == "proved":
         lines.append(f"Assumed: {assumption}.")

@@ -111,6 +111,17 @@ def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
         assert result.refutation.place.file.endswith("wrong_rules.py")
 
 
+def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.prove.code.replay.SIZES", ())
+    monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())
+    assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
+
+
+def test_a_comparison_notices_contradictory_assumptions(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftproof.prove.code.assumptions.MAX_SERVERS", 0)
+    assert result_of(Raft, "Start", compare=True).outcome.verdict == "inconclusive"
+
+
 def test_the_proof_stops_at_the_first_refutation() -> None:
     proof = prove_code(MUTANTS["forget-snapshot"].variant)
     assert (proof.verdict, len(proof.results)) == ("refuted", 1)
