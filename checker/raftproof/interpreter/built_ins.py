@@ -64,6 +64,7 @@ from raftproof.interpreter.values import (
 )
 
 MISSING: Any = object()
+NOTHING = Items([])
 Callback = Callable[[Value], Value]
 
 
@@ -199,6 +200,10 @@ def bisected(
 # Sequences
 
 
+def copied(cls: type, items: Value = NOTHING, /) -> Items:
+    return Items(parts_of(items), cls, items.sorted_order if isinstance(items, Items) else UNORDERED)
+
+
 def one_part(parts: list[Part]) -> Part:
     return parts[0] if len(parts) == 1 and not parts[0].is_single else by_position(Items(parts))
 
@@ -321,8 +326,6 @@ def binary(model: Callable[..., Value], sign: ast.AST) -> Callable[..., Value]:
     return lambda a, b, /: model(sign, a, b)
 
 
-NOTHING = Items([])
-
 FUNCTIONS: dict[Any, Callable[..., Value]] = {
     abs: lambda value, /: if_else(number(value) < 0, -number(value), number(value)),
     all: lambda items, /: negation(exists(items, lambda item: negation(truth(item)))),
@@ -336,7 +339,7 @@ FUNCTIONS: dict[Any, Callable[..., Value]] = {
     isinstance: is_instance,
     iter: lambda items, /: iterator(parts_of(items)),
     len: checked_length,
-    list: lambda items=NOTHING, /: Items(parts_of(items), list),
+    list: partial(copied, list),
     map: applied,
     max: partial(extreme, 1),
     min: partial(extreme, -1),
@@ -346,7 +349,7 @@ FUNCTIONS: dict[Any, Callable[..., Value]] = {
     set: lambda items=NOTHING, /: as_set(items, set),
     sorted: sorted_items,
     sum: summed,
-    tuple: lambda items=NOTHING, /: Items(parts_of(items)),
+    tuple: partial(copied, tuple),
     type: type_of,
     zip: zipped,
     bisect.bisect_left: partial(bisected, ast.Lt()),

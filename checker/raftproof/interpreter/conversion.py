@@ -3,14 +3,14 @@
 import enum
 from dataclasses import replace
 from functools import cache, reduce
-from types import MemberDescriptorType, NoneType, UnionType
+from types import FunctionType, MemberDescriptorType, NoneType, UnionType
 from typing import Any, get_args, get_origin, get_type_hints
 
 import msgspec
 
 from raftproof.interpreter.path import UnsupportedError, path
 from raftproof.interpreter.sequences import exists
-from raftproof.interpreter.source import class_member, is_constant, require_plain
+from raftproof.interpreter.source import METACLASSES, class_member, is_constant, require_plain
 from raftproof.interpreter.terms import BOOL, FINITE_SET, Term, all_of, any_of, if_else, implies, negation
 from raftproof.interpreter.values import (
     Bytes,
@@ -67,10 +67,18 @@ def lifted(value: Any) -> Value:
         return explicit(map(lifted, value))
     if cls is frozenset and all(type(member) is int for member in value):
         return set_of(lambda x: any_of(*(x == member for member in sorted(value))))
+    if cls is dict and is_dispatch_table(value):
+        return Record(dict, dict(value))
     names = field_names(cls)
     if names is None or (isinstance(value, tuple) and len(value) != len(names)):
         raise UnsupportedError(f"a constant or a global variable of type {cls.__name__}")
     return Record(cls, {name: lifted(getattr(value, name)) for name in names})
+
+
+def is_dispatch_table(table: dict[Any, Any]) -> bool:
+    """Return whether a dict maps classes to functions or their names. Nobody keeps state in that."""
+    has_classes = all(type(key) in METACLASSES for key in table)
+    return bool(table) and has_classes and all(type(each) in (FunctionType, str) for each in table.values())
 
 
 def natural(stem: str) -> Term:

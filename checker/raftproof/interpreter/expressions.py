@@ -2,7 +2,7 @@
 
 import ast
 from collections import ChainMap
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import cache
 from types import FunctionType, GeneratorType, GenericAlias
@@ -14,7 +14,7 @@ from raftproof.interpreter.loops import assigned_value
 from raftproof.interpreter.operators import as_set, compared, computed
 from raftproof.interpreter.path import UnsupportedError, path
 from raftproof.interpreter.sequences import as_sequence, backwards, item_at, length, sliced, truth
-from raftproof.interpreter.source import Function, bound_names, definition_of, global_value, inside
+from raftproof.interpreter.source import Function, bindings, bound_names, definition_of, global_value, inside
 from raftproof.interpreter.terms import Term, negation
 from raftproof.interpreter.values import (
     Items,
@@ -34,6 +34,7 @@ Variables = dict[Any, Value]
 """The values of a frame by name. The keys in angle brackets are the interpreter's own."""
 
 SUPER = "<super>"
+HOLDS = "<holds>"
 
 
 class Callee:
@@ -121,18 +122,50 @@ class Evaluator:
         if not isinstance(target, ast.Tuple | ast.List):
             raise UnsupportedError(f"an assignment to `{ast.unparse(target)}`")
         items = Items(parts_of(value))
-        size = len(target.elts)
-        has_star = any(isinstance(each, ast.Starred) for each in target.elts)
-        path.raises_unless(length(items) >= size - 1 if has_star else length(items) == size, "ValueError")
-        index = 0
-        for position, inner in enumerate(target.elts):
-            if isinstance(inner, ast.Starred):
-                index = position + 1 - size  # the other targets count from the end
-                variables = self.bind(inner.value, Items(sliced(items, position, index or None).parts, list), variables)
-            else:
-                variables = self.bind(inner, item_at(items, index), variables)
-                index += 1
+        path.raises_unless(can_unpack(items, target.elts), "ValueError")
+        for inner, item in zip(target.elts, unpacked(items, target.elts), strict=True):
+            variables = self.bind(inner.value if isinstance(inner, ast.Starred) else inner, item, variables)
         return variables
+
+    def assign(self, target: ast.expr, value: Value, variables: Variables) -> Variables:
+        self.require_unpinned(bound_names(target), variables)
+        return self.bind(target, value, variables)
+
+    def require_unpinned(self, names: frozenset[str], variables: Variables) -> None:
+        for name in sorted(self.pinned & names & variables.keys()):
+            raise UnsupportedError(f"an assignment to a variable that a lambda or a generator reads ({name})")
+
+    def condition(self, test: ast.expr, variables: Variables) -> tuple[Term, Variables]:
+        """Return the truth of a condition, and the variables after the `:=` with which its operands begin."""
+        if not (isinstance(test, ast.BoolOp) and inside(test, ast.NamedExpr)):
+            variables = self._after_walrus(test, variables)
+            return self.test(test, variables), variables
+        is_or = isinstance(test.op, ast.Or)
+
+        def after(operands: list[ast.expr], before: Variables) -> Variables:
+            holds, new = self.condition(operands[0], before)
+            new = new | {HOLDS: holds}
+            is_decided = len(operands) == 1 or (holds if is_or else negation(holds))
+            return branch(is_decided, lambda: new, lambda: after(operands[1:], new))  # type: ignore[no-any-return]
+
+        last = after(test.values, variables)
+        return last[HOLDS], last
+
+    def _after_walrus(self, test: ast.expr, variables: Variables) -> Variables:
+        match test:
+            case ast.NamedExpr(target, node):
+                value = eager(self.value(node, variables))
+                return {**self.assign(target, value, variables), test: value}
+            case ast.Compare(left=start) | ast.BoolOp(values=[start, *_]) | ast.UnaryOp(operand=start):
+                return self._after_walrus(start, variables)
+        return variables
+
+    def _inner_condition(self, test: ast.expr, variables: Variables) -> tuple[Term, Variables]:
+        """Evaluate a condition within an expression. Its new variables end with that, so they must hide no others."""
+        for each in inside(test, ast.NamedExpr):
+            if bindings(definition_of(self.function)).count(each.target.id) > 1:
+                raise UnsupportedError(f"`:=` within an expression, to a name with another value ({each.target.id})")
+        return self.condition(test, variables)
 
     def test(self, node: ast.expr, variables: Variables) -> Term:
         """Return the truth of an expression."""
@@ -151,6 +184,8 @@ class Evaluator:
 
     def value(self, node: ast.expr, variables: Variables) -> Value:  # noqa: C901 - one case for each construct
         match node:
+            case ast.Name() | ast.NamedExpr() if node in variables:  # see `_after_walrus` and `loops.size_reads`
+                return variables[node]
             case ast.Name(name):
                 return self.load(name, variables)
             case ast.Attribute(owner, name):
@@ -170,10 +205,8 @@ class Evaluator:
             case ast.UnaryOp(ast.USub(), operand):
                 return -number(self.value(operand, variables))
             case ast.IfExp(test, then, otherwise):
-                holds = self.test(test, variables)
-                return branch(
-                    holds, lambda: self.value(then, variables), lambda: self.value(otherwise, variables), self.forks
-                )
+                holds, inner = self._inner_condition(test, variables)
+                return branch(holds, lambda: self.value(then, inner), lambda: self.value(otherwise, inner), self.forks)
             case ast.Subscript(owner, index):
                 return split(self.value(owner, variables), lambda each: self._subscript(each, index, variables))
             case ast.Tuple(items):
@@ -192,8 +225,6 @@ class Evaluator:
                 return as_set(Items(self._comprehension(node, variables)), set)
             case ast.Lambda():
                 return self.closure(node, variables)
-            case ast.NamedExpr() if node in variables:  # see `Frame.with_walrus`
-                return variables[node]
             case ast.JoinedStr():
                 path.raises("formatted text, which is only supported for errors")
         raise UnsupportedError(f"`{ast.unparse(node)}`")
@@ -274,7 +305,7 @@ class Evaluator:
 
         def one_item(item: Value) -> tuple[Term, Value]:
             inner = self.bind(source.target, item, outer)
-            keep = self._tests(False, source.ifs, inner)
+            keep, inner = self._inner_condition(filter_of(source), inner)
             results = [] if keep is False else path.attempt(keep, lambda: eager(self.value(node.elt, inner)))
             return (keep, results[0]) if results else (False, None)
 
@@ -297,6 +328,31 @@ class Evaluator:
         if len(signs) == 1:
             return holds
         return branch(holds, lambda: self._chain(right, signs[1:], operands[1:], variables), lambda: False)
+
+
+@cache
+def filter_of(source: ast.comprehension) -> ast.expr:
+    return ast.BoolOp(ast.And(), source.ifs)
+
+
+def is_star(target: ast.AST) -> bool:
+    return isinstance(target, ast.Starred | ast.MatchStar)
+
+
+def can_unpack(items: Items, targets: Sequence[ast.AST]) -> Term:
+    return length(items) >= len(targets) - 1 if any(map(is_star, targets)) else length(items) == len(targets)
+
+
+def unpacked(items: Items, targets: Sequence[ast.AST]) -> Iterator[Value]:
+    """Yield a value for each target of an assignment or a pattern."""
+    index = 0
+    for position, target in enumerate(targets):
+        if is_star(target):
+            index = position + 1 - len(targets)  # the other targets count from the end
+            yield Items(sliced(items, position, index or None).parts, list)
+        else:
+            yield item_at(items, index)
+            index += 1
 
 
 def bound_of(value: Value) -> Term | None:

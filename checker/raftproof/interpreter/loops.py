@@ -9,10 +9,12 @@ Changing a list or a set in place is modelled as an assignment. That is right on
 """
 
 import ast
+from collections.abc import Iterable
 from dataclasses import replace
 from functools import cache
 from typing import Any, NamedTuple
 
+from raftproof.interpreter.conversion import natural
 from raftproof.interpreter.operators import computed
 from raftproof.interpreter.path import Choice, UnsupportedError, for_all, path
 from raftproof.interpreter.sequences import backwards, exists, first, total
@@ -24,12 +26,14 @@ from raftproof.interpreter.values import (
     UNORDERED,
     Items,
     Part,
+    Record,
     Set,
     Union,
     Value,
     cases,
     kind,
     kind_name,
+    ranged,
     set_of,
     split,
 )
@@ -50,23 +54,68 @@ def extended_variable(statement: ast.AST) -> ast.Name | None:
     return None
 
 
+def changed_variable(statement: ast.AST) -> ast.Name | None:
+    """Return the variable to which a statement adds something, or of which it replaces an item."""
+    match statement:
+        case ast.Assign([ast.Subscript(ast.Name() as variable)]):
+            return variable
+    return extended_variable(statement)
+
+
 def uses(node: ast.AST, name: str) -> list[ast.Name]:
     return [each for each in inside(node, ast.Name) if each.id == name]
 
 
+def measured_names(conditions: Iterable[ast.If]) -> list[ast.Name]:
+    """Return the uses of variables in conditions that only ask for their truth or their length."""
+    tested = [each.test for each in conditions]
+    for each in tested:  # grows meanwhile
+        match each:
+            case ast.BoolOp(values=operands):
+                tested += operands
+            case ast.UnaryOp(ast.Not(), operand):
+                tested.append(operand)
+            case ast.Compare(ast.Call(ast.Name("len"), [measured], [])):
+                tested.append(measured)
+    return [each for each in tested if isinstance(each, ast.Name)]
+
+
+@cache
+def size_reads(loop: ast.For) -> list[ast.Name]:
+    """Return the places at which a round measures a list that it appends to. It gets to each of them at most once."""
+    repeated = [
+        each for inner in inside(loop, ast.For, ast.While) if inner is not loop for each in inside(inner, ast.If)
+    ]
+    conditions = [each for statement in loop.body for each in inside(statement, ast.If) if each not in repeated]
+    methods = [ast.unparse(each) for each in inside(loop, ast.Attribute)]
+    return [use for use in measured_names(conditions) if f"{use.id}.append" in methods]
+
+
+def any_sizes(loop: ast.For, collected: list[str]) -> Part:
+    """Return what the `size_reads` of accumulators see in each round. A proof must succeed for every length."""
+
+    def lists(_: Term) -> Record:
+        reads = [use for use in size_reads(loop) if use.id in collected]
+        return Record(dict, {use: Items([ranged(0, natural("length"), lambda _: None)], list) for use in reads})
+
+    return ranged(0, 0, lists)
+
+
 @cache
 def accumulators(loop: ast.For) -> list[str]:
-    """Return the variables that a loop only adds to."""
+    """Return the variables that a loop only adds to, apart from `size_reads`."""
     extended = list(filter(None, map(extended_variable, inside(loop, ast.stmt))))
     captured = {each.name for each in inside(loop, ast.MatchAs, ast.FunctionDef)}
     names = dict.fromkeys(variable.id for variable in extended)
-    return [name for name in names if name not in captured and all(use in extended for use in uses(loop, name))]
+    return [
+        name for name in names if name not in captured and {*extended, *size_reads(loop)}.issuperset(uses(loop, name))
+    ]
 
 
 @cache
 def is_unshared(function: Function, name: str) -> bool:
     """Return whether a function creates a list or a set, changes it, and only then uses or returns it."""
-    changes = [each for each in inside(function, ast.stmt) if extended_variable(each) in uses(function, name)]
+    changes = [each for each in inside(function, ast.stmt) if changed_variable(each) in uses(function, name)]
     loops = [loop for loop in inside(function, ast.For, ast.While) if set(changes) & set(inside(loop, ast.stmt))]
     last_line = max((each.end_lineno or 0 for each in (*changes, *loops)), default=0)
     created: list[ast.expr] = []
@@ -76,7 +125,9 @@ def is_unshared(function: Function, name: str) -> bool:
             created += targets
     returned = [use for each in inside(function, ast.Return) for use in uses(each, name)]
     nested = [use for each in inside(function, ast.FunctionDef) if each is not function for use in uses(each, name)]
-    allowed = {*created, *returned, *map(extended_variable, changes)} - set(nested)
+    allowed = {*created, *returned, *map(changed_variable, changes), *measured_names(inside(function, ast.If))} - set(
+        nested
+    )
     others = [use for use in uses(function, name) if use not in allowed]
     is_bound_otherwise = name in [each.arg for each in inside(function, ast.arg)] + [
         each.name for each in inside(function, ast.MatchAs)
@@ -116,7 +167,13 @@ def accumulated(start: Value, rounds: Part) -> Value:
     if len(added.parts) > 1 or not all(part.is_single for part in added.parts):
         raise UnsupportedError("a loop that appends several items in one round")
     parts = [replace(rounds, item=part.item, keep=all_of(rounds.keep, part.keep)) for part in added.parts]
-    return Items(start.parts + parts, start.cls)
+    return Items(start.parts + list(map(without_needless_filter, parts)), start.cls)
+
+
+def without_needless_filter(part: Part) -> Part:
+    whole = replace(part, keep=True)
+    keeps_all = part.low is not None and path.knows(for_all(lambda x: implies(whole.has(x), part.has(x))))
+    return whole if keeps_all else part
 
 
 def last_assigned(start: Value, rounds: Part) -> Value:
@@ -179,7 +236,7 @@ def assigned_value(name: str, value: Value) -> Value:
 @cache
 def assigned_names(loop: ast.For) -> frozenset[str]:
     """Return the variables that a loop assigns or changes, without those of its comprehensions and lambdas."""
-    changed = {variable.id for variable in filter(None, map(extended_variable, inside(loop, ast.stmt)))}
+    changed = {variable.id for variable in filter(None, map(changed_variable, inside(loop, ast.stmt)))}
     local = [name for each in inside(loop, ast.comprehension) for name in inside(each.target, ast.Name)]
     stored = {each.id for each in inside(loop, ast.Name) if isinstance(each.ctx, ast.Store) and each not in local}
     named = {each.name for each in inside(loop, ast.FunctionDef, ast.MatchAs) if each.name}

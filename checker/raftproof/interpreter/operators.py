@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from raftproof.interpreter.path import UnsupportedError, path
-from raftproof.interpreter.sequences import as_sequence, best, exists, greater, offset, truth
+from raftproof.interpreter.sequences import as_sequence, best, by_position, exists, greater, offset, truth
 from raftproof.interpreter.terms import (
     HOLE,
     Term,
@@ -93,6 +93,8 @@ def equal_items(a: Items, b: Items) -> Term:
     if a.is_explicit and b.is_explicit:
         pairs = zip(a.parts, b.parts, strict=False)
         return len(a.parts) == len(b.parts) and all_of(*(equal(one.item, other.item) for one, other in pairs))
+    if a.sorted_order or b.sorted_order:
+        return equals_sorted(b, a) if a.sorted_order else equals_sorted(a, b)
     if a.is_dense and b.is_dense:
         one = as_range(a)
         other = as_range(b)
@@ -103,6 +105,17 @@ def equal_items(a: Items, b: Items) -> Term:
     # Strictly ascending sequences are equal if they have the same members.
     path.require("== on filtered sequences that do not ascend", all_of(ascends(a), ascends(b)), "support")
     return equal(as_set(a), as_set(b))
+
+
+def equals_sorted(items: Items, result: Items) -> Term:
+    """Compare with a result of `sorted`. A sequence equals its own one if its neighbours are in order."""
+    whole = by_position(items)
+    unsorted = Items([replace(result.parts[0], order=ASCENDING)])
+    if not (unsorted.is_dense and path.knows(equal_items(Items([whole]), unsorted))):
+        return equal_items(Items([whole]), Items([by_position(result)]))
+    last = greater(whole.high - 1, whole.low)
+    steps = ranged(whole.low, last, lambda x: number(whole.at(x + 1)) - number(whole.at(x)))
+    return negation(exists(Items([steps]), lambda step: step * result.sorted_order < 0))
 
 
 def ascends(items: Items) -> Term:

@@ -40,6 +40,7 @@ from raftproof.interpreter.values import (
     kind,
     kind_name,
     mapped,
+    merged,
     number,
     parts_of,
     ranged,
@@ -320,6 +321,14 @@ def item_at(items: Items, index: Term) -> Value:
         return last.item
     whole = as_range(items)
     return whole.at(whole.low + index)
+
+
+def with_item(items: Items, index: Term, item: Value) -> Items:
+    """Return a list after `items[index] = item`."""
+    whole = by_position(items)
+    path.raises_unless(all_of(index >= -count(whole), index < count(whole)), "IndexError")
+    changed = index + if_else(path.settled(index < 0), whole.high, whole.low)
+    return Items([ranged(whole.low, whole.high, lambda x: merged(x == changed, item, whole.at(x)))], list)
 
 
 def ranked(part: Part, rank: Term) -> Term:

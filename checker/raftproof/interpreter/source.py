@@ -106,10 +106,15 @@ def names_in(node: ast.AST) -> Iterator[str]:
 @cache
 def bound_names(node: ast.AST) -> frozenset[str]:
     """Return the names that get a value anywhere within a node."""
+    return frozenset(bindings(node))
+
+
+def bindings(node: ast.AST) -> list[str]:
+    """Return the name at each place within a node that gives it a value."""
     stored = [each.id for each in inside(node, ast.Name) if isinstance(each.ctx, ast.Store)]
     named = [each.name for each in inside(node, ast.FunctionDef, ast.MatchAs, ast.MatchStar) if each is not node]
     rests = [each.rest for each in inside(node, ast.MatchMapping)]
-    return frozenset(filter(None, [*stored, *named, *rests, *(each.arg for each in inside(node, ast.arg))]))
+    return list(filter(None, [*stored, *named, *rests, *(each.arg for each in inside(node, ast.arg))]))
 
 
 def binds(nodes: Iterable[ast.AST], name: str) -> bool:

@@ -12,10 +12,10 @@ from typing import NamedTuple
 
 from raftproof.interpreter import loops
 from raftproof.interpreter.built_ins import is_instance, range_of
-from raftproof.interpreter.expressions import Evaluator, Variables, captured_names, eager, is_lazy
+from raftproof.interpreter.expressions import Evaluator, Variables, can_unpack, captured_names, eager, is_lazy, unpacked
 from raftproof.interpreter.operators import as_set, computed, equal, identical, integer
 from raftproof.interpreter.path import Choice, Place, UnsupportedError, path
-from raftproof.interpreter.sequences import before, first_position, greater, lesser
+from raftproof.interpreter.sequences import before, first_position, greater, lesser, with_item
 from raftproof.interpreter.source import bound_names, definition_of, inside
 from raftproof.interpreter.terms import Term, all_of, any_of
 from raftproof.interpreter.values import (
@@ -98,8 +98,7 @@ class Frame(Evaluator):
             case ast.Raise(error):
                 path.raises(ast.unparse(getattr(error, "func", error or node)))
             case ast.If(test, body, otherwise):
-                variables = self.with_walrus(test, variables)
-                holds = self.test(test, variables)
+                holds, variables = self.condition(test, variables)
                 return branch(
                     holds,
                     lambda: self.block(body, variables, then),
@@ -119,6 +118,10 @@ class Frame(Evaluator):
         match node:
             case ast.Pass() | ast.Expr(ast.Constant()) | ast.AnnAssign(ast.Name(), value=None):
                 return variables
+            case ast.Assign([ast.Subscript(ast.Name(name), index)], value) if not isinstance(index, ast.Slice):
+                item = eager(self.value(value, variables))
+                old = self.changed(node, name, list, variables)
+                return {**variables, name: with_item(old, number(self.value(index, variables)), item)}
             case ast.Assign([target], value) | ast.AnnAssign(ast.Name() as target, value=ast.expr() as value):
                 return self.assign(target, self.stored(value, variables), variables)
             case ast.AugAssign(ast.Name(name) as target, sign, value):
@@ -158,37 +161,24 @@ class Frame(Evaluator):
             self.pinned |= captured_names(node)
         return value
 
-    def assign(self, target: ast.expr, value: Value, variables: Variables) -> Variables:
-        self.require_unpinned(bound_names(target), variables)
-        return self.bind(target, value, variables)
-
-    def require_unpinned(self, names: frozenset[str], variables: Variables) -> None:
-        for name in sorted(self.pinned & names & variables.keys()):
-            raise UnsupportedError(f"an assignment to a variable that a lambda or a generator reads ({name})")
-
-    def with_walrus(self, test: ast.expr, variables: Variables) -> Variables:
-        """Return the variables after the `:=` with which a condition begins, if it does."""
-        match test:
-            case ast.NamedExpr(target, node):
-                value = eager(self.value(node, variables))
-                return {**self.assign(target, value, variables), test: value}
-            case ast.Compare(left=start) | ast.BoolOp(values=[start, *_]) | ast.UnaryOp(operand=start):
-                return self.with_walrus(start, variables)
-        return variables
-
     def mutate(self, node: ast.stmt, name: str, method: str, argument: Value, variables: Variables) -> Variables:
-        old = self.load(name, variables)
-        if kind(old) is not loops.MUTATORS[method]:
-            raise UnsupportedError(f"`{ast.unparse(node)}`")
-        self.require_unshared(node, name)
+        old = self.changed(node, name, loops.MUTATORS[method], variables)
         new = explicit([argument]) if method in ("append", "add") else argument
         if kind(old) is set:
             return {**variables, name: computed(ast.BitOr(), old, as_set(new))}
         return {**variables, name: Items(old.parts + parts_of(new), list)}
 
+    def changed(self, node: ast.stmt, name: str, cls: type, variables: Variables) -> Value:
+        """Return the list or the set that a statement changes."""
+        old = self.load(name, variables)
+        if kind(old) is not cls:
+            raise UnsupportedError(f"`{ast.unparse(node)}`")
+        self.require_unshared(node, name)
+        return old
+
     def require_unshared(self, node: ast.stmt, name: str) -> None:
-        has_constructors = self.load("list", {}) is list and self.load("set", {}) is set
-        if not (loops.extended_variable(node) and has_constructors and loops.is_unshared(self.node, name)):
+        has_built_ins = all(self.load(each.__name__, {}) is each for each in (list, set, len))
+        if not (loops.changed_variable(node) and has_built_ins and loops.is_unshared(self.node, name)):
             raise UnsupportedError(f"a change of an object that may have an alias ({name})")
 
     # Patterns
@@ -203,7 +193,7 @@ class Frame(Evaluator):
         def with_captures() -> Value:
             self.require_unpinned(frozenset(captures), variables)
             inner = variables | captures
-            holds = self.test(option.guard, inner) if option.guard else True
+            holds, inner = self.condition(option.guard, inner) if option.guard else (True, inner)
             return branch(
                 holds,
                 lambda: self.block(option.body, inner, then),
@@ -225,11 +215,16 @@ class Frame(Evaluator):
                 return identical(subject, constant)
             case ast.MatchValue(node):
                 return equal(subject, self.value(node, variables))
-            case ast.MatchSequence(patterns) if kind(subject) is tuple and subject.is_explicit:
-                pairs = zip(patterns, subject.parts, strict=False)
-                if not inside(pattern, ast.MatchStar):
-                    matches = (self.fits(each, part.item, variables, captures) for each, part in pairs)
-                    return len(patterns) == len(subject.parts) and all_of(*matches)
+            case ast.MatchStar(name):
+                captures |= {name: subject} if name else {}
+                return True
+            case ast.MatchSequence(patterns) if kind(subject) in (tuple, list):
+
+                def has_items() -> Term:
+                    pairs = zip(patterns, unpacked(subject, patterns), strict=True)
+                    return all_of(*(self.fits(*each, variables, captures) for each in pairs))
+
+                return branch(can_unpack(subject, patterns), has_items, lambda: False)
             case ast.MatchClass():
                 return self.fits_class(pattern, subject, variables, captures)
         raise UnsupportedError(f"the pattern `{ast.unparse(pattern)}`")
@@ -263,6 +258,7 @@ class Frame(Evaluator):
         if not parts:
             return finish(variables)
         part = parts[0]
+        variables = {key: value for key, value in variables.items() if key not in loops.size_reads(node)}  # old ones
 
         def rest(new: Variables) -> Value:
             return self.loop(node, parts[1:], new, then, finish)
@@ -286,6 +282,7 @@ class Frame(Evaluator):
         start |= {name: loops.emptied(variables[name]) for name in collected}
         self.require_unpinned(assigned, variables)
         running = {name: loops.RunningNumber(part, variables[name]) for name in loops.running_names(node, variables)}
+        sizes = loops.any_sizes(node, collected)
         kept = [*collected, *sorted(assigned & (loops.names_read_outside(self.node, node) | running.keys()))]
 
         def goes_on(last: Variables) -> Variables:
@@ -296,7 +293,8 @@ class Frame(Evaluator):
 
         def any_round(item: Value) -> tuple[Term, Variables]:
             numbers = {name: each.before_round(path.binders[-1]) for name, each in running.items()}
-            return True, self.round(node, item, start | numbers, Next(goes_on, exits, exits, goes_on))
+            before_round = start | numbers | sizes.at(path.binders[-1]).fields
+            return True, self.round(node, item, before_round, Next(goes_on, exits, exits, goes_on))
 
         probed = mapped(Items([part]), any_round)
         if not probed:
@@ -315,7 +313,7 @@ class Frame(Evaluator):
 
         def last_round() -> Value:
             within = Next(never, then.at_return, then.at_end, never)
-            return self.round(node, part.at(stop.value), after, within)
+            return self.round(node, part.at(stop.value), after | sizes.at(stop.value).fields, within)
 
         return branch(stop.is_found, last_round, lambda: rest(after), self.forks)
 

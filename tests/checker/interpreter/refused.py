@@ -10,6 +10,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 SEEN = []
+OPTIONS = {"careful": True}
 COUNT = 0
 SIZED = int | Sized
 
@@ -255,10 +256,37 @@ def list_of_a_caller(a):
     return xs
 
 
-def item_assignment(a):
-    "an assignment to"
+def item_of_an_alias(a):
+    "may have an alias"
     xs = [0]
+    other = xs
     xs[0] = a
+    return other
+
+
+def item_of_an_earlier_round(a):
+    "an earlier round"
+    xs = [0]
+    for x in range(a):
+        xs[0] = x
+    return xs
+
+
+def walrus_that_leaves_its_comprehension(a):
+    "a name with another value"
+    [1 for x in (1, 2) if (a := x)]
+    return a
+
+
+def walrus_of_a_skipped_operand(a):
+    "may have no value"
+    if a or (b := 1):
+        return b
+
+
+def mutable_table(a):
+    "of type dict"
+    return OPTIONS["careful"]
 
 
 def late_generator(a):

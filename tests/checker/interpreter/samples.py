@@ -372,6 +372,52 @@ def walrus(xs: Numbers):
     return first
 
 
+def later_walrus(a: int, b: int | None):
+    if b is None or (c := a + b) > 3 or not (d := c - 1):
+        return -1
+    match c:
+        case int() if (e := d * 2) > a:
+            return e
+    return c, d, e
+
+
+def inner_walrus(xs: Numbers, a: int):
+    return [y for x in xs if x if (y := x + a) > 1], z if (z := a - 1) else None
+
+
+def sequence_patterns(xs: Numbers):
+    match xs:
+        case ():
+            return None
+        case [1, second]:
+            return second
+        case (first, *middle, 2):
+            return first, middle
+    return -1
+
+
+def item_assignment(xs: Numbers, i: int):
+    items = list(xs)
+    items[i] = 7
+    return tuple(items)
+
+
+def is_sorted(xs: Numbers):
+    items = [1, *xs]
+    return items == sorted(items), tuple(sorted(xs, reverse=True)) != xs
+
+
+def equals_other_sorted(a: int, b: int):
+    return sorted([a, b]) == [1, 2]
+
+
+_TABLE = {int: is_sorted, Point: item_assignment}
+
+
+def dispatch_table(point: Point | None, xs: Numbers):
+    return _TABLE[type(point)](xs, 0)
+
+
 # Loops
 
 

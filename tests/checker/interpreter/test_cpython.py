@@ -149,6 +149,29 @@ def first_members(count: int) -> bool:
     return firsts[0] == firsts[1]
 
 
+def first_items(xs: samples.Numbers) -> bool:
+    kept: list[int] = []
+    for x in xs:
+        if kept and (x > 1 or len(kept) > 5):
+            break
+        kept.append(x)
+    return tuple(kept) == xs[: len(kept)]
+
+
+def keeps_all(xs: samples.Numbers) -> bool:
+    kept: list[int] = []
+    for x in xs:
+        if not kept:
+            kept.append(x)
+    return len(kept) == len(xs)
+
+
+@pytest.mark.parametrize(("function", "open_goals"), [(first_items, []), (keeps_all, ["true"])])
+def test_a_round_sees_any_length_of_a_growing_list(function: Callable[..., bool], open_goals: list[str]) -> None:
+    paths = path.explore(lambda: path.require("true", Interpreter().call(function, arbitrary(samples.Numbers, "xs"))))
+    assert [goal.name for _ in paths for goal in path.goals] == open_goals
+
+
 def test_the_order_of_a_set_is_unknown_in_each_round() -> None:
     assert not first_members(2)
     paths = path.explore(lambda: path.require("equal", Interpreter().call(first_members, 2)))
