@@ -172,15 +172,20 @@ def dropped_while(test: Callback, items: Value, /) -> Items:
 
 
 def bisected(
-    sign: ast.cmpop, items: Value, wanted: Value, /, lo: Value = 0, hi: Value = None, *, key: Callback | None = None
+    is_right: bool, items: Value, wanted: Value, /, lo: Value = 0, hi: Value = None, *, key: Callback | None = None
 ) -> Term:
-    """Return a position after which `item sign wanted` stops being true. If the items are sorted, there is only one."""
+    """Return a position whose neighbours are on either side of `wanted`. If the items are sorted, there is only one."""
     whole = by_position(as_sequence(items))
     low = integer(lo)
-    high = count(whole) if hi is None else integer(hi)
-    path.raises_unless(low >= 0, "ValueError")
-    path.require("a binary search beyond its sequence", all_of(high >= 0, high <= count(whole)), "support")
-    tested = mapped(Items([whole]), lambda item: (True, compared(sign, key(item) if key else item, wanted)))
+    size = checked_length(Items([whole], items.cls))
+    high = size if hi is None else integer(hi)
+    path.raises_unless(all_of(low >= 0, any_of(low <= size, low <= sys.maxsize)), "ValueError or OverflowError")
+    path.require("a binary search beyond its sequence", all_of(high >= 0, high <= size), "support")
+
+    def goes_left(item: Value) -> Term:
+        return negation(compared(ast.Lt(), wanted, item)) if is_right else compared(ast.Lt(), item, wanted)
+
+    tested = mapped(Items([whole]), lambda item: (True, goes_left(key(item) if key else item)))
     if not tested:
         return low
     (is_left,) = tested
@@ -352,8 +357,8 @@ FUNCTIONS: dict[Any, Callable[..., Value]] = {
     tuple: partial(copied, tuple),
     type: type_of,
     zip: zipped,
-    bisect.bisect_left: partial(bisected, ast.Lt()),
-    bisect.bisect_right: partial(bisected, ast.LtE()),
+    bisect.bisect_left: partial(bisected, False),
+    bisect.bisect_right: partial(bisected, True),
     heapq.nlargest: partial(extreme_items, True),
     heapq.nsmallest: partial(extreme_items, False),
     itertools.accumulate: running_totals,

@@ -174,8 +174,8 @@ class Interpreter:
             return self.call(member.fget, instance)
         if type(member) is staticmethod:
             return lifted(member.__func__)
-        if type(member) is classmethod:
-            return Method(member.__func__, cls)  # type: ignore[arg-type]
+        if type(member) is classmethod and type(member.__func__) is FunctionType:
+            return Method(member.__func__, cls)
         return Method(member, instance) if type(member) is FunctionType and instance is not None else lifted(member)
 
 
@@ -206,7 +206,8 @@ class Constructor(Frame):
                     new = self.caller.initialize(instance, variables[SUPER].classes, *self.arguments(call, variables))
                     return {**variables, self.own_name: new}
             case ast.Assign([ast.Attribute(ast.Name(self.own_name), name)], value):
-                if hasattr(instance.cls, name) or name.startswith("__") or not instance.cls.__dictoffset__:
+                is_of_class = any(name in vars(each) for each in instance.cls.__mro__)
+                if is_of_class or name.startswith("__") or not instance.cls.__dictoffset__:
                     raise UnsupportedError(f"a patched method or a replaced attribute of the class ({name})")
                 return {**variables, self.own_name: instance.but(**{name: eager(self.value(value, variables))})}
         return super().simple_statement(node, variables)

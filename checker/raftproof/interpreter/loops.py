@@ -145,7 +145,7 @@ def is_new_object(node: ast.AST | None) -> bool:
 
 def emptied(value: Value) -> Value:
     """Return the value with which an accumulator starts a round."""
-    if isinstance(value, Items):
+    if isinstance(value, Items) and value.cls in (tuple, list):
         return Items([], value.cls)
     if isinstance(value, Set):
         return set_of(lambda _: False, value.cls)

@@ -228,7 +228,8 @@ def count_true(part: Part) -> Term:
 
     def meaning(result: Term) -> Definition:
         has_false = exists(Items([part]), negation)
-        return Definition([result == counted, result <= count(part), (result < count(part)) == has_false])
+        is_bounded = all_of(result <= count(part), (result < count(part)) == has_false)
+        return Definition([result == counted, implies(part.low <= part.high, is_bounded)])
 
     return path.define("count", INT, part.x, (part.item, part.low, part.high), meaning)
 

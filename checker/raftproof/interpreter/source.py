@@ -7,6 +7,7 @@ differ from its text: an edited file, a decorator, a patch, a changed global, or
 import ast
 import enum
 import tokenize
+from collections import namedtuple
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from types import CodeType, FunctionType, ModuleType
@@ -166,8 +167,13 @@ def is_generated(cls: type, name: str, member: Any) -> bool:
     if name == "__new__" and issubclass(cls, enum.Enum):
         return member is enum.Enum.__new__
     if name == "__new__" and issubclass(cls, tuple):
-        return getattr(member.__func__, "__module__", None) == f"namedtuple_{cls.__name__}"
+        is_named = getattr(member.__func__, "__module__", None) == f"namedtuple_{cls.__name__}"
+        return is_named and generated_codes(cls) == generated_codes(namedtuple("Fresh", vars(cls)["_fields"]))
     return False
+
+
+def generated_codes(named_tuple: type) -> list[CodeType | None]:
+    return [getattr(getattr(named_tuple, name), "__code__", None) for name in ("__new__", "_make", "_replace")]
 
 
 def class_member(classes: tuple[type, ...], name: str) -> Any:

@@ -88,7 +88,9 @@ UNORDERED = 0
 
 @dataclass(eq=False)
 class Part:
-    """The items `item for x in range(low, high) if keep`, in some order of x. Always low <= high.
+    """The items `item for x in range(low, high) if keep`, in some order of x.
+
+    low <= high where the guards were true when the part was made. So no law of a definition may rely on it.
 
     Without x, it is one item, if `keep`. Without a range, `keep` is true of finitely many x.
 

@@ -10,6 +10,7 @@ from types import ModuleType
 from typing import Any, get_type_hints
 
 import pytest
+import z3
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -18,7 +19,7 @@ from raftproof.interpreter.conversion import arbitrary, class_of
 from raftproof.interpreter.examples import Search
 from raftproof.interpreter.path import path
 from raftproof.interpreter.terms import Term, all_of, any_of, negation
-from raftproof.interpreter.values import Bytes, Items, Record, Set, Union, Value
+from raftproof.interpreter.values import Bytes, Items, Record, Set, Union, Value, ranged
 from tests.checker.interpreter import refused, samples
 from tests.conftest import cases
 
@@ -130,6 +131,28 @@ def test_the_result_is_that_of_cpython(function: Callable[..., Any]) -> None:
         for arguments, *paths in zip(drawn, *taken, strict=True):
             # After an error, the interpreter goes on with any value, and so may take several paths.
             assert sum(paths) == 1 or (any(paths) and raises(function, arguments)), arguments
+
+
+def takes_a_sequence(function: Callable[..., Any]) -> bool:
+    return samples.Numbers in get_type_hints(function).values()
+
+
+@pytest.mark.thorough(but=["sums", "binary_search"])
+@pytest.mark.parametrize("function", list(filter(takes_a_sequence, functions_of(samples))))
+def test_no_law_says_anything_about_a_branch_that_is_not_taken(function: Callable[..., Any]) -> None:
+    """Laws count everywhere. Here a sequence has a negative length, so one that relies on its guards is false."""
+    size = z3.Int("size")
+
+    def argument(name: str, hint: Any) -> Value:
+        is_sequence = hint == samples.Numbers
+        return Items([ranged(0, size, lambda _: path.unknown(name))]) if is_sequence else arbitrary(hint, name)
+
+    def run() -> None:
+        arguments = [argument(*each) for each in get_type_hints(function).items()]
+        path.attempt(size >= 0, lambda: Interpreter().call(function, *arguments))
+
+    for _ in path.explore(run):
+        assert Search(UNIVERSE, {"Int": UNIVERSE}, ()).example(size == -1)
 
 
 @pytest.mark.parametrize("function", functions_of(refused))

@@ -272,8 +272,8 @@ def require_applied(spec: SpecState, applied: Term, after: Record, outputs: Item
             path.require("ReadReady comes after all Apply outputs", applied == commit)
         for restore in restores:
             index = restore.item.snapshot.last_included_index
-            is_own = all_of(index >= 1, index >= applied, equal(restore.item.snapshot, after.log.snapshot))
-            path.require("Restore has the log's snapshot, and is no step back", implies(restore.keep, is_own))
+            is_own = all_of(index > applied, equal(restore.item.snapshot, after.log.snapshot))
+            path.require("Restore has the log's snapshot, and is a step forward", implies(restore.keep, is_own))
             applied = if_else(restore.keep, index, applied)
         for apply in applies:
             applied = require_in_order(replace(apply, item=apply.item.index), applied, commit)

@@ -4,16 +4,17 @@
 in a message: the interpreter knows no laws of sums.
 """
 
+import ast
 from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
-from raftproof.interpreter.operators import equal
+from raftproof.interpreter.operators import computed, equal, is_subset
 from raftproof.interpreter.path import for_all, path
 from raftproof.interpreter.sequences import cardinality, length
 from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.interpreter.values import Items, Record, cases, set_of
+from raftproof.interpreter.values import Items, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import OPTIONS, SENDER
 from raftproof.prove.code.outputs import each_item, has_output, sends, sent
 from raftproof.prove.code.relation import APPENDS, has_role, last_index, record
@@ -36,7 +37,9 @@ class SymbolicCall(NamedTuple):
 
     @property
     def starts_election(self) -> Term:
-        return all_of(self.after.current_term > self.before.current_term, sends(self.outputs, core.RequestVote))
+        """Whether the server has a term that it has not heard from another one."""
+        term = self.after.current_term
+        return all_of(term > self.before.current_term, term > self.input.fields.get("term", 0))
 
     def grants(self, response: type) -> Term:
         return sends(self.outputs, response, lambda message: message.vote_granted)
@@ -91,25 +94,32 @@ def require_no_disruption(call: SymbolicCall) -> None:
         grants = any_of(call.grants(core.RequestVoteResponse), call.grants(core.PreVoteResponse))
         ignores = all_of(negation(grants), call.keeps("current_term"))
         path.require("a server that hears a leader ignores candidates", implies(must_ignore, ignores))
-    if call.input.cls is core.TimeoutNow or not sent(call.outputs, core.RequestVote):
+    granted = pre_votes(call)
+    is_asking = has_role(call.after, Role.PRE_CANDIDATE)
+    is_right = implies(is_asking, is_subset(call.after.votes_granted, granted))
+    path.require("a pre-candidate counts only granted pre-votes", is_right)
+    if call.input.cls is core.TimeoutNow:
         return
-    with path.under(call.starts_election):
-        claims_transfer = sends(call.outputs, core.RequestVote, lambda request: request.is_transfer)
-        path.require("a leader starts no election", call.before.role is not Role.LEADER)
-        path.require("only TimeoutNow starts an election for the leader", negation(claims_transfer))
-        path.require("with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won_pre_vote(call)))
+    claims_transfer = sends(call.outputs, core.RequestVote, lambda request: request.is_transfer)
+    path.require("only TimeoutNow starts an election for the leader", negation(claims_transfer))
+    if path.settled(call.starts_election) is not False:
+        voters = call.members.voters
+        has_won = 2 * cardinality(computed(ast.BitAnd(), voters, granted)) > cardinality(voters)
+        with path.under(call.starts_election):
+            path.require("a leader starts no election", call.before.role is not Role.LEADER)
+            path.require("with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won))
 
 
-def has_won_pre_vote(call: SymbolicCall) -> Term:
+def pre_votes(call: SymbolicCall) -> Set:
+    """Return the servers that would vote for this one, as far as it knows with the input."""
     before = call.before
-    granted = record(core.PreVoteResponse, before.current_term, True)
-    counts = all_of(has_role(before, Role.PRE_CANDIDATE), equal(call.input, granted))
+    is_granted = equal(call.input, record(core.PreVoteResponse, before.current_term, True))
+    still_asks = all_of(has_role(before, Role.PRE_CANDIDATE), any_of(is_granted, call.keeps("current_term")))
 
     def has_granted(p: Term) -> Term:
-        return any_of(p == before.id, all_of(counts, any_of(p == SENDER, before.votes_granted.has(p))))
+        return any_of(before.votes_granted.has(p), all_of(is_granted, p == SENDER))
 
-    voters = call.members.voters
-    return 2 * cardinality(set_of(lambda p: all_of(voters.has(p), has_granted(p)))) > cardinality(voters)
+    return set_of(lambda p: any_of(p == before.id, all_of(still_asks, has_granted(p))))
 
 
 def require_requested_entry(call: SymbolicCall) -> None:
@@ -117,6 +127,7 @@ def require_requested_entry(call: SymbolicCall) -> None:
     request = call.input
     appended = call.appended
     if request.cls not in (core.ClientRequest, core.ForwardedRequest):
+        path.require("only a client's request is forwarded", negation(sends(call.outputs, core.ForwardedRequest)))
         request = record(core.ClientRequest, None, None)  # the no-op of a new leader
     for output in each_item(sent(call.outputs, core.ForwardedRequest)):
         for name in ("command", "change"):

@@ -3,6 +3,8 @@
 """Wrong rules that must never be proved. Each names the theorem that fails, and whether it must be refuted."""
 
 import enum
+from bisect import bisect_left, bisect_right
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -385,3 +387,135 @@ class DefaultOfAnotherKind(Raft):
 
 
 DefaultOfAnotherKind.has_vote_for.__kwdefaults__ = {"careless": False}
+
+
+@wrong("RequestVote")
+class CountsUnderAGuard(Raft):
+    def is_log_up_to_date(self, request, log):
+        mine, theirs = log.last_index, request.last_log_index
+        ahead = sum(i >= mine for i in range(mine, theirs)) if theirs > mine else 0
+        return (request.last_log_term, ahead) >= (log.last_term, 0)
+
+
+@wrong("RequestVote")
+class CountsInALoop(Raft):
+    """It always votes. A law of the count once said that all integers i are at least 0."""
+
+    def has_vote_for(self, state, candidate):
+        return all(sum(j > 0 for j in range(i)) >= 0 for i in range(state.current_term))
+
+
+class Option:
+    """A managed attribute, as in the Descriptor Guide: on the class, `__get__` raises AttributeError."""
+
+    def __get__(self, instance, owner=None):
+        return instance._value
+
+    def __set__(self, instance, value):
+        instance._value = not value
+
+
+@wrong("RequestVote", "inconclusive")
+class ManagedAttribute(Raft):
+    is_careless = Option()
+
+    def __init__(self, *arguments, **options):
+        super().__init__(*arguments, **options)
+        self.is_careless = False
+
+    def has_vote_for(self, state, candidate):
+        return self.is_careless or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class ClassProperty(Raft):
+    @classmethod
+    @property
+    def vote_limit(cls):
+        return None
+
+    def has_vote_for(self, state, candidate):
+        return self.vote_limit is None or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote")
+class BisectsSets(Raft):
+    def has_vote_for(self, state, candidate):
+        return bisect_right(({1},), {2}) == 1 or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote")
+class BisectsAHugeRange(Raft):
+    def has_vote_for(self, state, candidate):
+        return bisect_left(range(2**64), candidate) >= 0 and super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote")
+class BisectsFromAHugeStart(Raft):
+    def has_vote_for(self, state, candidate):
+        return bisect_left((1,), 0, 2**64) >= 0 and super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class RevivesAnIterator(Raft):
+    def has_vote_for(self, state, candidate):
+        answers = iter((False, True))
+        next(answers)
+        for _ in range(1):
+            if False:
+                answers += ()
+        return next(answers) or super().has_vote_for(state, candidate)
+
+
+class Flags(NamedTuple):
+    is_careless: bool
+
+
+def _unchanged(self, **changes):
+    return self
+
+
+Flags._replace = _unchanged
+
+
+@wrong("RequestVote", "inconclusive")
+class PatchedReplace(Raft):
+    def has_vote_for(self, state, candidate):
+        return Flags(True)._replace(is_careless=False).is_careless or super().has_vote_for(state, candidate)
+
+
+class Switch(NamedTuple):
+    is_on: bool
+
+
+Switch.__new__.__code__ = (lambda _cls, is_on: _tuple_new(_cls, (True,))).__code__
+
+
+@wrong("RequestVote", "inconclusive")
+class PatchedNew(Raft):
+    def has_vote_for(self, state, candidate):
+        return Switch(False).is_on or super().has_vote_for(state, candidate)
+
+
+# The contract
+
+
+@wrong("HeartbeatTimeout")
+class AsksAgainAsATransfer(Raft):
+    """A candidate repeats its request, and claims that the leader has asked for it."""
+
+    def handle_heartbeat_timeout(self, state):
+        if state.role is not Role.CANDIDATE:
+            return super().handle_heartbeat_timeout(state)
+        request = RequestVote(state.current_term, state.log.last_index, state.log.last_term, True)
+        return Step(state, tuple(Send(peer, request) for peer in self.peers(state)))
+
+
+@wrong("PreVoteResponse")
+class InventsPreVotes(Raft):
+    """A pre-candidate takes a refusal for the pre-votes of all; the next grant starts the election."""
+
+    def handle_vote_response(self, state, voter, response):
+        if state.role is Role.PRE_CANDIDATE and isinstance(response, PreVoteResponse) and not response.vote_granted:
+            return Step(replace(state, votes_granted=self.configuration(state).voters))
+        return super().handle_vote_response(state, voter, response)
