@@ -51,6 +51,7 @@ HARMLESS = {
     "HandleAppendEntries": {"commit-later": "commits less", "commit-acknowledged-entries": "commits acknowledged"},
     "RefuseAppendEntries": {"refuse-and-keep-entries": "deletes nothing"},
     "HandleAcknowledgement": {"match-index-goes-back": "match index goes back"},
+    "LearnCommitted": {"learn-while-leading": "this server does not lead"},
     "Apply": {"report-other-learners": "learners"},
     "Network": {"repeat-or-reorder-messages": "delivery"},
 }
@@ -103,7 +104,6 @@ NEEDED = {
     "TellCommitted": {"tell-what-is-not-committed": "it knows so", "tell-another-term": "sent told"},
     "LearnCommitted": {
         "learn-from-a-later-term": "its term was not later",
-        "learn-while-leading": "this server does not lead",
         "learn-without-the-entry": "it has the entry",
     },
     "Restart": {

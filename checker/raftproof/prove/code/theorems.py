@@ -3,7 +3,7 @@
 import sys
 import time
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import closing
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -192,16 +192,26 @@ def prove_theorem(rules: type[Raft] | Callable[[], type[Raft]], options: CodeOpt
     """Prove one of THEOREMS."""
     theorem = THEOREMS[name]
     started = time.perf_counter()
-    sys.setrecursionlimit(max(sys.getrecursionlimit(), RECURSION_LIMIT))
     path.reset(options.seed, keeps_proofs=options.smtlib is not None)
     attempt = Attempt(SymbolicStep(rules if isinstance(rules, type) else rules()), options.compare)
-    attempt.prove(theorem)
+    with deep_recursion():
+        attempt.prove(theorem)
     if options.smtlib and path.proofs is not None:
         write_file(options.smtlib / f"{name.replace(' ', '')}.smt2", smtlib.script(path.proofs))
     verdict: Verdict = "refuted" if attempt.refutation else "inconclusive" if attempt.doubts else "proved"
     detail = attempt.refutation.condition if attempt.refutation else next(iter(attempt.doubts), "")
     outcome = Outcome(name, theorem.meaning, "", verdict, time.perf_counter() - started, detail, queries=path.queries)
     return CodeOutcome(outcome, attempt.paths, attempt.examples, attempt.refutation, frozenset(path.executed))
+
+
+@contextmanager
+def deep_recursion() -> Iterator[None]:
+    limit = sys.getrecursionlimit()
+    sys.setrecursionlimit(max(limit, RECURSION_LIMIT))
+    try:
+        yield
+    finally:
+        sys.setrecursionlimit(limit)
 
 
 @dataclass

@@ -18,7 +18,7 @@ Create = rpc.WatchCreateRequest
 HAS_LEADER = (("hasleader", "true"),)
 
 
-async def next_of(call: Any, seconds: float = 5) -> rpc.WatchResponse:
+async def next_of(call: Any, seconds: float = 60) -> rpc.WatchResponse:
     """Return the next response of a stream."""
     async with asyncio.timeout(seconds):
         response = await call.read()

@@ -36,6 +36,12 @@ HARMLESS = (
         "It has these entries.",
     ),
     harmless(
+        "learn-while-leading",
+        without_guard(RAFT.action("LearnCommitted"), "this server does not lead"),
+        "A leader learns from others what is committed.",
+        "Others know what the leader has committed itself, or what was committed in earlier terms.",
+    ),
+    harmless(
         "ask-for-votes-as-follower",
         without_guard(RAFT.action("RequestVote"), "it is a candidate"),
         "A server that is no candidate asks for votes.",

@@ -582,14 +582,6 @@ TOLD = (
         "Applied Entries Stay",
     ),
     mutant(
-        "learn-while-leading",
-        without_guard(LEARN_COMMITTED, "this server does not lead"),
-        "A leader learns from others what is committed.",
-        ("Own Commits",),
-        None,
-        "Others know what the leader has committed itself, or what was committed in earlier terms.",
-    ),
-    mutant(
         "learn-less",
         without_guard(LEARN_COMMITTED, "the commit index advances"),
         "A server that learns that an entry is committed forgets that later ones are.",
