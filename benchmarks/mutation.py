@@ -64,9 +64,10 @@ class Call(NamedTuple):
 
     @property
     def input_name(self) -> str:
-        """The class of the input or of the received message; "" for another call."""
+        """The name of the theorem about this step; "" for another call."""
         given = self.arguments[-1]
-        return type(getattr(given, "message", given)).__name__ if self.method == "step" else ""
+        name = type(getattr(given, "message", given)).__name__ if self.method == "step" else ""
+        return "Start" if name == "Crash" else name
 
     def result(self, process: RaftProcess) -> Any:
         result = getattr(process, self.method)(*self.arguments)
@@ -175,11 +176,11 @@ def install(mutation: Mutation, file: Path) -> None:
 
 
 class Finding(NamedTuple):
-    """The verdict of the suite; the exploration with the property or error; a call of it with another result."""
+    """The verdict of the suite; the exploration with the property or error; its inputs that have another result."""
 
     verdict: str
     where: str = ""
-    call: Call | None = None
+    inputs: Collection[str] = ()
 
 
 def not_proved(mutation: Mutation) -> list[str]:
@@ -194,12 +195,12 @@ def finding_of(mutation: Mutation, options: argparse.Namespace) -> Finding:
     verdict = "same steps"
     for part in SUITE:
         try:
-            call = next(changed_calls(part, mutation.function), None)
-            if call:
+            if any(changed_calls(part, mutation.function)):
                 result = check_part(part, not_proved(mutation) if options.prove else ())
                 verdict = result.verdict
                 if verdict != "holds":
-                    return Finding(verdict, f"{part.name}: {result.limit or result.counterexample.violated}", call)
+                    inputs = {call.input_name for call in changed_calls(part, mutation.function)}
+                    return Finding(verdict, f"{part.name}: {result.limit or result.counterexample.violated}", inputs)
         except KeyboardInterrupt:
             return Finding("inconclusive", part.name)
         except Exception as error:
@@ -207,10 +208,10 @@ def finding_of(mutation: Mutation, options: argparse.Namespace) -> Finding:
     return Finding(verdict)
 
 
-def first_doubt(likely: str) -> str | None:
+def first_doubt(likely: Collection[str]) -> str | None:
     """Return why the installed code is not proved; None if it is. This saves the search for a counterexample."""
     with patch.multiple(theorems, refutation=lambda *_: None, MAX_OPEN_PATHS=1):
-        for name in sorted(theorems.THEOREMS, key=lambda name: name != likely):
+        for name in sorted(theorems.THEOREMS, key=lambda name: name not in likely):
             outcome = theorems.prove_theorem(raft.Raft, theorems.CodeOptions(), name).outcome
             if outcome.verdict != "proved":
                 return f"{name}: {outcome.detail}"
@@ -220,11 +221,11 @@ def first_doubt(likely: str) -> str | None:
 def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
     with TemporaryDirectory() as folder:
         install(mutation, Path(folder, "mutant.py"))
-        verdict, where, call = finding_of(mutation, options)
+        verdict, where, inputs = finding_of(mutation, options)
         signal.setitimer(signal.ITIMER_PROF, 0)
         row: dict[str, Any] = {"name": mutation.name, "verdict": verdict, "where": where}
         if options.prove and verdict in ("violated", "error"):
-            row["doubt"] = first_doubt(call.input_name if call else "")
+            row["doubt"] = first_doubt(inputs)
     return row | {"cpu_s": round(time.process_time(), 1)}
 
 
