@@ -68,7 +68,19 @@ def source_file(name: str) -> SourceFile:
         raise UnsupportedError(f"code without a readable source file ({name})") from error
     for code in codes:  # grows meanwhile
         codes += [constant for constant in code.co_consts if isinstance(constant, CodeType)]
-    return SourceFile(ast.parse(text), codes)
+    return SourceFile(ChosenOwners().visit(ast.parse(text)), codes)
+
+
+class ChosenOwners(ast.NodeTransformer):
+    """Rewrites the statement `(a if c else b).append(x)` as an `if`, so that each change names its variable."""
+
+    def visit_Expr(self, node: ast.Expr) -> ast.stmt:
+        match node.value:
+            case ast.Call(ast.Attribute(ast.IfExp(test, a, b), "append"), [item], []):
+                calls = [ast.Call(ast.Attribute(owner, "append", ast.Load()), [item], []) for owner in (a, b)]
+                then, otherwise = (self.visit_Expr(ast.copy_location(ast.Expr(call), node)) for call in calls)
+                return ast.copy_location(ast.If(test, [then], [otherwise]), node)
+        return node
 
 
 def definition_of(function: FunctionType) -> ast.FunctionDef:

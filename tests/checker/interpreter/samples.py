@@ -473,6 +473,14 @@ def accumulators(xs: Numbers):
     return kept, seen, pairs, count
 
 
+def partition(xs: Numbers):
+    small = []
+    others = []
+    for x in xs:
+        (small if x < 2 else others).append(x)
+    return small, others
+
+
 def running_numbers(xs: Numbers, limit: int):
     total = 1
     greatest = 0

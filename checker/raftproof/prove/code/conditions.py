@@ -85,9 +85,17 @@ def interpreter_for(variant: type[Raft]) -> Interpreter:
     def forks(function: FunctionType) -> bool:
         rule = getattr(Raft, function.__name__, function)  # a changed rule may have no annotations
         returned = definition_of(rule if isinstance(rule, FunctionType) else function).returns
-        if returned is None or re.search(r"\b(Step|Log|Persist)\b", ast.unparse(returned)):
+        if returned is None or re.search(r"\b(Step|Log|Persist)\b", ast.unparse(returned)) or makes_a_log(function):
             return True
         return "Configuration | None" in ast.unparse(returned) and not function.__qualname__.startswith("Log.")
+
+    def makes_a_log(function: FunctionType) -> bool:
+        """Return whether a rule or a function that it names, also indirectly, returns a log."""
+        named = [function]
+        for each in named:  # grows meanwhile
+            found = [getattr(variant, name, each.__globals__.get(name)) for name in each.__code__.co_names]
+            named += [other for other in found if isinstance(other, FunctionType) and other not in named]
+        return any(each.__annotations__.get("return") is core.Log for each in named)
 
     return Interpreter(forks)
 
