@@ -204,9 +204,8 @@ class Evaluator:
                 return negation(self.test(operand, variables))
             case ast.UnaryOp(ast.USub(), operand):
                 return -number(self.value(operand, variables))
-            case ast.IfExp(test, then, otherwise):
-                holds, inner = self._inner_condition(test, variables)
-                return branch(holds, lambda: self.value(then, inner), lambda: self.value(otherwise, inner), self.forks)
+            case ast.IfExp():
+                return self._conditional(node, variables)
             case ast.Subscript(owner, index):
                 return split(self.value(owner, variables), lambda each: self._subscript(each, index, variables))
             case ast.Tuple(items):
@@ -242,6 +241,11 @@ class Evaluator:
         hidden = {SUPER, *bound_names(node)}
         visible = {name: value for name, value in variables.items() if name not in hidden}
         return Closure(self.function, node, visible, defaults)
+
+    def _conditional(self, node: ast.IfExp, variables: Variables) -> Value:
+        holds, inner = self._inner_condition(node.test, variables)
+        value = branch(holds, lambda: self.value(node.body, inner), lambda: self.value(node.orelse, inner), self.forks)
+        return eager(value) if inside(node.test, ast.NamedExpr) else value  # the next round may assign the name again
 
     def _call(self, node: ast.Call, variables: Variables) -> Value:
         function = self.value(node.func, variables)

@@ -18,7 +18,7 @@ from raftproof.interpreter.conversion import natural
 from raftproof.interpreter.operators import computed
 from raftproof.interpreter.path import Choice, UnsupportedError, for_all, path
 from raftproof.interpreter.sequences import backwards, exists, first, total
-from raftproof.interpreter.source import Function, binds, bound_names, inside
+from raftproof.interpreter.source import NAMING_NODES, Function, binds, bound_names, inside
 from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, substitute
 from raftproof.interpreter.values import (
     ASCENDING,
@@ -55,9 +55,9 @@ def extended_variable(statement: ast.AST) -> ast.Name | None:
 
 
 def changed_variable(statement: ast.AST) -> ast.Name | None:
-    """Return the variable to which a statement adds something, or of which it replaces an item."""
+    """Return the variable whose object a statement may change in place."""
     match statement:
-        case ast.Assign([ast.Subscript(ast.Name() as variable)]):
+        case ast.Assign([ast.Subscript(ast.Name() as variable)]) | ast.AugAssign(ast.Name() as variable):
             return variable
     return extended_variable(statement)
 
@@ -105,7 +105,7 @@ def any_sizes(loop: ast.For, collected: list[str]) -> Part:
 def accumulators(loop: ast.For) -> list[str]:
     """Return the variables that a loop only adds to, apart from `size_reads`."""
     extended = list(filter(None, map(extended_variable, inside(loop, ast.stmt))))
-    captured = {each.name for each in inside(loop, ast.MatchAs, ast.FunctionDef)}
+    captured = {each.name for each in inside(loop, *NAMING_NODES)}
     names = dict.fromkeys(variable.id for variable in extended)
     return [
         name for name in names if name not in captured and {*extended, *size_reads(loop)}.issuperset(uses(loop, name))
@@ -171,9 +171,12 @@ def accumulated(start: Value, rounds: Part) -> Value:
 
 
 def without_needless_filter(part: Part) -> Part:
+    """Drop a filter that keeps all items. It must stay if it hides a range of negative length: see `Part`."""
+    if part.low is None:
+        return part
     whole = replace(part, keep=True)
-    keeps_all = part.low is not None and path.knows(for_all(lambda x: implies(whole.has(x), part.has(x))))
-    return whole if keeps_all else part
+    keeps_all = for_all(lambda x: implies(whole.has(x), part.has(x)))
+    return whole if path.knows(all_of(part.low <= part.high, keeps_all)) else part
 
 
 def last_assigned(start: Value, rounds: Part) -> Value:
@@ -239,7 +242,7 @@ def assigned_names(loop: ast.For) -> frozenset[str]:
     changed = {variable.id for variable in filter(None, map(changed_variable, inside(loop, ast.stmt)))}
     local = [name for each in inside(loop, ast.comprehension) for name in inside(each.target, ast.Name)]
     stored = {each.id for each in inside(loop, ast.Name) if isinstance(each.ctx, ast.Store) and each not in local}
-    named = {each.name for each in inside(loop, ast.FunctionDef, ast.MatchAs) if each.name}
+    named = {each.name for each in inside(loop, *NAMING_NODES) if each.name}
     return frozenset(changed | stored | named)
 
 

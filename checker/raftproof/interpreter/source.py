@@ -19,6 +19,9 @@ from raftproof.interpreter.path import Place, UnsupportedError, path
 
 Function = ast.FunctionDef | ast.Lambda
 
+NAMING_NODES = (ast.FunctionDef, ast.MatchAs, ast.MatchStar)
+"""They give a value to their `name`, which is no `ast.Name`."""
+
 METACLASSES = (type, enum.EnumType, type(msgspec.Struct))
 BUILT_IN_BASES = (object, tuple, enum.Enum, *msgspec.Struct.__mro__)
 HARMLESS_SPECIAL_NAMES = {
@@ -125,7 +128,7 @@ def bound_names(node: ast.AST) -> frozenset[str]:
 def bindings(node: ast.AST) -> list[str]:
     """Return the name at each place within a node that gives it a value."""
     stored = [each.id for each in inside(node, ast.Name) if isinstance(each.ctx, ast.Store)]
-    named = [each.name for each in inside(node, ast.FunctionDef, ast.MatchAs, ast.MatchStar) if each is not node]
+    named = [each.name for each in inside(node, *NAMING_NODES) if each is not node]
     rests = [each.rest for each in inside(node, ast.MatchMapping)]
     return list(filter(None, [*stored, *named, *rests, *(each.arg for each in inside(node, ast.arg))]))
 

@@ -127,7 +127,7 @@ class Frame(Evaluator):
             case ast.AugAssign(ast.Name(name) as target, sign, value):
                 old = self.load(name, variables)
                 if any(getattr(case.value, "cls", None) in (list, set, dict) for case in cases(old)):
-                    self.require_unshared(node, name)
+                    self.require_unshared(name)
                 return self.assign(target, computed(sign, old, eager(self.value(value, variables))), variables)
             case ast.Expr(ast.Call(ast.Attribute(ast.Name(name), method), [value], [])) if method in loops.MUTATORS:
                 return self.mutate(node, name, method, eager(self.value(value, variables)), variables)
@@ -173,12 +173,12 @@ class Frame(Evaluator):
         old = self.load(name, variables)
         if kind(old) is not cls:
             raise UnsupportedError(f"`{ast.unparse(node)}`")
-        self.require_unshared(node, name)
+        self.require_unshared(name)
         return old
 
-    def require_unshared(self, node: ast.stmt, name: str) -> None:
+    def require_unshared(self, name: str) -> None:
         has_built_ins = all(self.load(each.__name__, {}) is each for each in (list, set, len))
-        if not (loops.changed_variable(node) and has_built_ins and loops.is_unshared(self.node, name)):
+        if not (has_built_ins and loops.is_unshared(self.node, name)):
             raise UnsupportedError(f"a change of an object that may have an alias ({name})")
 
     # Patterns
@@ -282,6 +282,8 @@ class Frame(Evaluator):
         start |= {name: loops.emptied(variables[name]) for name in collected}
         self.require_unpinned(assigned, variables)
         running = {name: loops.RunningNumber(part, variables[name]) for name in loops.running_names(node, variables)}
+        for use in loops.size_reads(node):
+            self.require_unshared(use.id)  # also if no round gets to the `append`
         sizes = loops.any_sizes(node, collected)
         kept = [*collected, *sorted(assigned & (loops.names_read_outside(self.node, node) | running.keys()))]
 

@@ -122,7 +122,8 @@ class Part:
         return all_of(is_in_range, substitute(self.keep, self.x, x))
 
     def only_if(self, condition: Term) -> "Part":
-        if self.is_full_range:
+        """Return a part without items unless a condition is true. If that was its guard, low <= high holds again."""
+        if self.low is not None:
             return replace(self, high=if_else(condition, self.high, self.low))
         return replace(self, keep=all_of(condition, self.keep))
 

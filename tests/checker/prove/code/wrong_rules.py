@@ -497,6 +497,64 @@ class PatchedNew(Raft):
         return Switch(False).is_on or super().has_vote_for(state, candidate)
 
 
+@wrong("RequestVote")
+class CopiesUnderAGuard(Raft):
+    """It ignores the length of the log. The copy once had a negative length where `newer` is empty."""
+
+    def is_log_up_to_date(self, request, log):
+        mine, theirs = log.last_index, request.last_log_index
+        newer = [i for i in range(mine, theirs) if i >= 0] if theirs > mine else []
+        ahead = []
+        for i in newer:
+            ahead.append(i)
+        return (request.last_log_term, len(ahead)) >= (log.last_term, 0)
+
+
+@wrong("RequestVote", "inconclusive")
+class ConsumesWithAStar(Raft):
+    """From term 2 on, it always votes. A loop once forgot what `*rest` assigns."""
+
+    def has_vote_for(self, state, candidate):
+        patience = [1, 2]
+        for _ in range(state.current_term):
+            match patience:
+                case [_, *patience]:
+                    pass
+        return not patience or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class LateWalrus(Raft):
+    """Both lambdas read the last value of `y`, so it always votes."""
+
+    def has_vote_for(self, state, candidate):
+        last = None
+        for i in (1, 2):
+            first = last
+            last = (lambda: y) if (y := i) else None
+        return first() == 2 or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class MeasuresAParameter(Raft):
+    """The `if` runs twice in a round, on other lists. Both once had one length."""
+
+    def has_vote_for(self, state, candidate):
+        kept = []
+        for i in range(state.current_term):
+
+            def is_empty(kept):
+                if kept:
+                    return False
+                return True
+
+            if is_empty([]) != is_empty([1]):
+                return True
+            if False:
+                kept.append(i)
+        return super().has_vote_for(state, candidate)
+
+
 # The contract
 
 
