@@ -50,7 +50,7 @@ OPTIONS = {
     "max_append_entries": z3.Int("max_append_entries"),
     "max_append_bytes": z3.Int("max_append_bytes"),
     "spares": z3.Int("spares"),
-    "pre_vote": z3.Bool("pre_vote"),
+    "pre_vote": z3.Bool("uses_pre_vote"),  # the specification has a function pre_vote, and SMT-LIB one name for each
 }
 """The arguments of the constructor. All servers must have the same `servers`; the others may differ."""
 
