@@ -253,6 +253,8 @@ def first_variables(function: FunctionType, arguments: tuple[Value, ...], keywor
 def bound_arguments(
     parameters: ast.arguments, defaults: dict[str, Value], arguments: tuple[Value, ...], keywords: dict[str, Value]
 ) -> Variables:
+    if any(each.arg in keywords for each in parameters.posonlyargs):  # `inspect` may bind it to that parameter
+        raise UnsupportedError("a keyword with the name of a positional-only parameter")
     signature = signature_of(parameters)
     try:
         given = defaults | signature.bind_partial(*arguments, **keywords).arguments

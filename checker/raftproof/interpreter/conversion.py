@@ -13,6 +13,7 @@ from raftproof.interpreter.sequences import exists
 from raftproof.interpreter.source import METACLASSES, class_member, is_constant, require_plain
 from raftproof.interpreter.terms import BOOL, FINITE_SET, Term, all_of, any_of, if_else, implies, negation
 from raftproof.interpreter.values import (
+    UNASSIGNED,
     Bytes,
     Case,
     Items,
@@ -59,7 +60,7 @@ def field_types(cls: type) -> dict[str, Any]:
 def lifted(value: Any) -> Value:
     """Return the symbolic form of a real value. Raises UnsupportedError, above all for one that could change."""
     cls = type(value)
-    if cls in (int, bool) or is_constant(value):
+    if cls in (int, bool) or (is_constant(value) and value is not UNASSIGNED):
         return value
     if cls is bytes:
         return Bytes(len(value), int.from_bytes(value))

@@ -6,7 +6,7 @@ import sys
 from dataclasses import replace
 from enum import Enum
 from itertools import combinations
-from types import UnionType
+from types import GenericAlias, UnionType
 from typing import Any
 
 import msgspec
@@ -141,13 +141,16 @@ def identical(a: Value, b: Value) -> Term:
 
 # Sets
 
+HASHING_CLASSES = (set, frozenset, dict, type({}.items()))
+"""The containers for which `in` needs a hash."""
+
 
 def contains(container: Value, item: Value) -> Term:
     """Return `item in container`."""
     if isinstance(container, Union) or isinstance(item, Union):
         return split(container, lambda whole: split(item, lambda each: contains(whole, each)))
-    is_hashed = isinstance(container, Set | Record) and not issubclass(container.cls, tuple)
-    if is_hashed and isinstance(item, Items | Record | Set):
+    is_hashed = isinstance(container, Set | Record | Items) and container.cls in HASHING_CLASSES
+    if is_hashed and isinstance(item, Items | Record | Set | GenericAlias):
         raise UnsupportedError(f"the hash of {kind_name(item)}")
 
     def has_item(part: Part) -> Term:

@@ -411,11 +411,12 @@ class Choice(NamedTuple):
     value: Any
 
 
-def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False) -> Choice:
+def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False, likely: Sequence[Term] = ()) -> Choice:
     """Return an integer x that satisfies a condition, with the greatest key. With a key, they must be finitely many.
 
     This is the meaning of any, all, in, min, max, next, == on tuples, and of a loop that searches. Equal conditions
-    give the same choice; with `is_new`, it is independent of all others, also of those in other rounds.
+    give the same choice; with `is_new`, it is independent of all others, also of those in other rounds. `likely` are
+    values of x that the solver should try.
     """
     if simplified(condition) is False:
         return Choice(False, 0)
@@ -424,7 +425,7 @@ def choose(x: Term, condition: Term, key: Term = 0, is_new: bool = False) -> Cho
         law = as_z3(implies(condition, all_of(substitute(condition, x, chosen), substitute(key, x, chosen) >= key)))
         # The solver would not think of the instance for the round before the first one.
         hints = [substitute(law, x, chosen - 1)] if is_same(key, -x) else []
-        return Definition([z3.ForAll([x], law), *hints])
+        return Definition([z3.ForAll([x], law), *hints, *(substitute(law, x, each) for each in likely)])
 
     chosen = path.define("chosen", INT, x, (condition, key, *([path.unknown("choice")] if is_new else [])), meaning)
     return Choice(substitute(condition, x, chosen), chosen)

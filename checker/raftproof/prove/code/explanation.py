@@ -186,7 +186,8 @@ def answer_read(spec: SpecState, x: Term) -> None:
         may_confirm = all_of(may_confirm, spec.is_quorum(have_answered(spec, x), spec.members))
     with path.bound() as k:
         is_usable = any_of(spec.confirmed(x, k), all_of(may_confirm, spec.read_index(x, spec.term, k)))
-    is_found, index = choose(k, all_of(k <= spec.applied(spec.n), is_usable))
+    applied = spec.applied(spec.n)
+    is_found, index = choose(k, all_of(k <= applied, is_usable), likely=[applied])
     path.require("ReadReady: a quorum has confirmed a valid read index, and that is applied", is_found)
     with path.under(is_found):
         confirm_read(spec, x, index)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import *
+from raftproof.interpreter.values import UNASSIGNED
 
 WRONG = {}
 
@@ -553,6 +554,45 @@ class MeasuresAParameter(Raft):
             if False:
                 kept.append(i)
         return super().has_vote_for(state, candidate)
+
+
+def is_lenient(state=None, lenient=True, /, **notes):
+    return lenient
+
+
+@wrong("RequestVote", "inconclusive")
+class NamesAPositionalParameter(Raft):
+    """The keyword goes to `notes`, so it always votes. The `inspect` of Python 3.13 gives it to the parameter."""
+
+    def has_vote_for(self, state, candidate):
+        return is_lenient(lenient=False) or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class HashesAListInAPair(Raft):
+    """CPython raises TypeError."""
+
+    def has_vote_for(self, state, candidate):
+        return ([candidate], 1) in {"trusted": 1}.items() or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class HashesAListInAType(Raft):
+    """CPython raises TypeError."""
+
+    def has_vote_for(self, state, candidate):
+        return list[[]] in {} or super().has_vote_for(state, candidate)
+
+
+@wrong("RequestVote", "inconclusive")
+class AssignsTheMarker(Raft):
+    """From term 1 on, it always votes. The loop once took this for no assignment."""
+
+    def has_vote_for(self, state, candidate):
+        last = None
+        for _ in range(state.current_term):
+            last = UNASSIGNED
+        return last is not None or super().has_vote_for(state, candidate)
 
 
 # The contract
