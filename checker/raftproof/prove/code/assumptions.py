@@ -107,9 +107,13 @@ def with_leadership(state: Record, leads: bool) -> Record:
 
 
 def mention_change(spec: SpecState, index: Term) -> None:
-    """Name the last change of the configuration up to an index, so that the solver looks at it. This says nothing."""
-    change = spec.log(spec.n, spec.changed_at(spec.log(spec.n, index)))
-    path.assume(z3.Function("is_mentioned", ENTRY, BOOL)(change))
+    """Mention the last change of the configuration up to an index."""
+    mention(spec.log(spec.n, spec.changed_at(spec.log(spec.n, index))))
+
+
+def mention(*entries: Term) -> None:
+    """Name some entries, so that the solver looks at them. This says nothing."""
+    path.assume(*map(z3.Function("is_mentioned", ENTRY, BOOL), entries))
 
 
 def any_message(spec: SpecState, cls: type, to: Term) -> Record:
@@ -117,6 +121,9 @@ def any_message(spec: SpecState, cls: type, to: Term) -> Record:
     message = arbitrary(cls, "message")
     message = message.but(**carried_fields(spec, message, RECEIVED))
     path.assume(*(condition for _, condition in message_conditions(spec, SENDER, to, message, RECEIVED)))
+    if cls is core.AppendEntries:
+        last = spec.append_last(RECEIVED)
+        mention(spec.append_entry(RECEIVED, last), spec.log(spec.n, last))
     if cls in APPENDS:
         assume_lemmas(spec, lemmas.OF_MESSAGE, lemmas.OF_SNAPSHOT if cls is core.InstallSnapshot else lemmas.OF_ENTRIES)
     return message  # type: ignore[no-any-return]
