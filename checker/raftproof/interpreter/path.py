@@ -42,8 +42,13 @@ ATTEMPTS: tuple[dict[str, Any], ...] = (
     {"rlimit": 1_500_000, "relevancy": 0},
     {"rlimit": 1_500_000, "mbqi": True},
     {"rlimit": 4_000_000, "random_seed": 1_000},
+    {"rlimit": 4_000_000, "random_seed": 2_000, "relevancy": 0},
+    {"rlimit": 4_000_000, "random_seed": 3_000, "mbqi": True},
 )
-"""The options of further attempts at a goal, each with a new solver."""
+"""The options of further attempts at a goal, each with a new solver. The work for one goal varies tenfold by chance."""
+
+MIN_ATTEMPTS = 4
+"""After so many, it goes on only while the solver reaches its limit. With most false goals, it runs out of ideas."""
 
 MAX_PATHS = 1_000
 MAX_STATEMENTS = 50_000
@@ -357,10 +362,17 @@ class Path:
         self._solver.pop()
         assertions = (*self._asserted, *query)
         if effort is Effort.THOROUGH and not is_unsat:
-            is_unsat = any(self._check(self.solver(**options), assertions) for options in ATTEMPTS)
+            is_unsat = any(self._check(solver, assertions) for solver in self._further_solvers())
         if is_unsat and self.proofs is not None:
             self.proofs[-1].append(assertions)
         return is_unsat
+
+    def _further_solvers(self) -> Iterator[Any]:
+        for number, options in enumerate(ATTEMPTS, 1):
+            solver = self.solver(**options)
+            yield solver
+            if number >= MIN_ATTEMPTS and "incomplete" in solver.reason_unknown():
+                return
 
     def _check(self, solver: Any, formulas: Iterable[Term]) -> bool:
         self.queries += 1
