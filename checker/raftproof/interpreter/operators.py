@@ -141,7 +141,7 @@ def identical(a: Value, b: Value) -> Term:
 
 # Sets
 
-HASHING_CLASSES = (set, frozenset, dict, type({}.items()))
+HASHING_CLASSES: tuple[type, ...] = (set, frozenset, dict, type({}.items()))
 """The containers for which `in` needs a hash."""
 
 
