@@ -198,7 +198,7 @@ def finding_of(mutation: Mutation, options: argparse.Namespace) -> Finding:
             if any(changed_calls(part, mutation.function)):
                 result = check_part(part, not_proved(mutation) if options.prove else ())
                 verdict = result.verdict
-                if verdict != "holds":
+                if verdict not in ("holds", "vacuous"):
                     inputs = {call.input_name for call in changed_calls(part, mutation.function)}
                     return Finding(verdict, f"{part.name}: {result.limit or result.counterexample.violated}", inputs)
         except KeyboardInterrupt:
