@@ -18,6 +18,7 @@ from raftproof.interpreter.values import Items, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import OPTIONS, SENDER
 from raftproof.prove.code.outputs import each_item, has_output, sends, sent
 from raftproof.prove.code.relation import APPENDS, has_role, last_index, record
+from raftproof.prove.code.spec_state import SpecState
 
 
 class SymbolicCall(NamedTuple):
@@ -57,7 +58,21 @@ def require_contract(call: SymbolicCall) -> None:
     if call.input.cls is core.Compact:
         compacted = call.after.log.snapshot.last_included_index
         path.require("a compaction takes effect", compacted >= call.input.last_included_index)
+    if call.input.cls is core.AppendEntries:
+        require_reason_to_refuse(call)
     require_limits(call)
+
+
+def require_reason_to_refuse(call: SymbolicCall) -> None:
+    """To the specification, a refusal is a lost message. Explorations do not accept one without a reason."""
+    spec = SpecState()
+    request = call.input
+    prev = request.prev_log_index
+    is_known = all_of(prev >= call.before.log.snapshot.last_included_index, prev <= spec.last)
+    matches = all_of(is_known, any_of(prev == 0, spec.term_of(spec.log(spec.n, prev)) == request.prev_log_term))
+    refuses = sends(call.outputs, core.AppendEntriesResponse, lambda response: negation(response.success))
+    has_reason = any_of(request.term < call.before.current_term, negation(matches))
+    path.require("a server refuses only an old leader, or entries that do not fit", implies(refuses, has_reason))
 
 
 def require_limits(call: SymbolicCall) -> None:

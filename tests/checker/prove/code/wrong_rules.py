@@ -598,6 +598,12 @@ class AssignsTheMarker(Raft):
 # The contract
 
 
+@wrong("AppendEntries")
+class RefusesAllEntries(Raft):
+    def log_matches(self, log, prev_log_index, prev_log_term):
+        return super().log_matches(log, prev_log_index, None)
+
+
 @wrong("HeartbeatTimeout")
 class AsksAgainAsATransfer(Raft):
     """A candidate repeats its request, and claims that the leader has asked for it."""
