@@ -77,7 +77,7 @@ def lifted(value: Any) -> Value:
 
 
 def is_dispatch_table(table: dict[Any, Any]) -> bool:
-    """Return whether a dict maps classes to functions or their names. Nobody keeps state in that."""
+    """Return whether a dict maps classes to functions or their names. The proof assumes that it is constant."""
     has_classes = all(type(key) in METACLASSES for key in table)
     return bool(table) and has_classes and all(type(each) in (FunctionType, str) for each in table.values())
 

@@ -92,7 +92,7 @@ def size_reads(loop: ast.For) -> list[ast.Name]:
 
 
 def any_sizes(loop: ast.For, collected: list[str]) -> Part:
-    """Return what the `size_reads` of accumulators see in each round. A proof must succeed for every length."""
+    """Return a list for each of the `size_reads` in each round. A proof must succeed for every length."""
 
     def lists(_: Term) -> Record:
         reads = [use for use in size_reads(loop) if use.id in collected]

@@ -48,7 +48,7 @@ ATTEMPTS: tuple[dict[str, Any], ...] = (
 """The options of further attempts at a goal, each with a new solver. The work for one goal varies tenfold by chance."""
 
 MIN_ATTEMPTS = 4
-"""After so many, it goes on only while the solver reaches its limit. With most false goals, it runs out of ideas."""
+"""More attempts follow only if the solver has reached its limit. With most false goals, it gives up before that."""
 
 MAX_PATHS = 1_000
 MAX_STATEMENTS = 50_000

@@ -126,7 +126,7 @@ def require_no_disruption(call: SymbolicCall) -> None:
 
 
 def pre_votes(call: SymbolicCall) -> Set:
-    """Return the servers that would vote for this one, as far as it knows with the input."""
+    """Return the server itself, and those that have granted it a pre-vote, in this input or before."""
     before = call.before
     is_granted = equal(call.input, record(core.PreVoteResponse, before.current_term, True))
     still_asks = all_of(has_role(before, Role.PRE_CANDIDATE), any_of(is_granted, call.keeps("current_term")))
