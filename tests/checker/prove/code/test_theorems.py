@@ -119,7 +119,9 @@ def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_a_comparison_notices_contradictory_assumptions(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.prove.code.assumptions.MAX_SERVERS", 0)
-    assert result_of(Raft, "Start", compare=True).outcome.verdict == "inconclusive"
+    outcome = result_of(Raft, "Start", compare=True).outcome
+    assert outcome.verdict == "inconclusive"
+    assert "contradict each other" in outcome.detail
 
 
 def test_the_proof_stops_at_the_first_refutation() -> None:
