@@ -6,7 +6,8 @@
 mutation_survivors.toml says why each survivor is harmless. The exit code is 1 for a survivor without a reason, and for
 a harmless mutant that is reported. `core/checks.py` is not mutated: it has properties, and checks for invalid inputs.
 
-With --prove, the prover is measured instead: it must not prove a mutant in which the suite finds a violation of safety.
+With --prove, the prover is measured, too: it must not prove a mutant in which the suite finds a violation of safety.
+If the suite's first finding is about progress, it is run again without that property, for at most --seconds.
 """
 
 import argparse
@@ -176,11 +177,21 @@ def install(mutation: Mutation, file: Path) -> None:
 
 
 class Finding(NamedTuple):
-    """The verdict of the suite; the exploration with the property or error; its inputs that have another result."""
+    """What the suite says about a mutant.
+
+    Attributes:
+        reason: The violated property, the limit or the error.
+        inputs: The inputs of the exploration that have another result than in the original core.
+    """
 
     verdict: str
-    where: str = ""
+    exploration: str = ""
+    reason: str = ""
     inputs: Collection[str] = ()
+
+    @property
+    def objects(self) -> bool:
+        return self.verdict in ("violated", "error")
 
 
 def not_proved(mutation: Mutation) -> list[str]:
@@ -189,22 +200,25 @@ def not_proved(mutation: Mutation) -> list[str]:
     return [each.name for each in (PROGRESS, AVAILABILITY, *limits)]
 
 
-def finding_of(mutation: Mutation, options: argparse.Namespace) -> Finding:
+def finding_of(mutation: Mutation, seconds: float, without: Collection[str] = ()) -> Finding:
+    """Run the explorations in which the mutant takes another step, for at most `seconds` of CPU time."""
     signal.signal(signal.SIGPROF, signal.default_int_handler)
-    signal.setitimer(signal.ITIMER_PROF, options.seconds)
+    signal.setitimer(signal.ITIMER_PROF, seconds)
     verdict = "same steps"
-    for part in SUITE:
-        try:
+    try:
+        for part in SUITE:
             if any(changed_calls(part, mutation.function)):
-                result = check_part(part, not_proved(mutation) if options.prove else ())
+                result = check_part(part, without)
                 verdict = result.verdict
                 if verdict not in ("holds", "vacuous"):
                     inputs = {call.input_name for call in changed_calls(part, mutation.function)}
-                    return Finding(verdict, f"{part.name}: {result.limit or result.counterexample.violated}", inputs)
-        except KeyboardInterrupt:
-            return Finding("inconclusive", part.name)
-        except Exception as error:
-            return Finding("error", f"{part.name}: {error!r:.200}")
+                    return Finding(verdict, part.name, result.limit or result.counterexample.violated, inputs)
+    except KeyboardInterrupt:
+        return Finding("inconclusive", part.name)
+    except Exception as error:
+        return Finding("error", part.name, f"{error!r:.200}")
+    finally:
+        signal.setitimer(signal.ITIMER_PROF, 0)
     return Finding(verdict)
 
 
@@ -221,11 +235,13 @@ def first_doubt(likely: Collection[str]) -> str | None:
 def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
     with TemporaryDirectory() as folder:
         install(mutation, Path(folder, "mutant.py"))
-        verdict, where, inputs = finding_of(mutation, options)
-        signal.setitimer(signal.ITIMER_PROF, 0)
-        row: dict[str, Any] = {"name": mutation.name, "verdict": verdict, "where": where}
-        if options.prove and verdict in ("violated", "error"):
-            row["doubt"] = first_doubt(inputs)
+        found = finding_of(mutation, MAX_CPU_S)
+        row = {"name": mutation.name, "verdict": found.verdict, "where": f"{found.exploration}: {found.reason}"}
+        if options.prove and found.reason in not_proved(mutation):
+            found = finding_of(mutation, options.seconds, without=not_proved(mutation))
+            row["without_progress"] = found.verdict
+        if options.prove and found.objects:
+            row |= {"violates": found.reason, "doubt": first_doubt(found.inputs)}
     return row | {"cpu_s": round(time.process_time(), 1)}
 
 
@@ -266,9 +282,9 @@ def report_proofs(rows: list[dict[str, Any]]) -> int:
     unsafe = [row for row in rows if "doubt" in row]
     proved = [row for row in unsafe if row["doubt"] is None]
     for row in proved:
-        print(f"is proved, but violates {row['where']}: {row['name']}")
-    for verdict, count in Counter(row["verdict"] for row in rows).most_common():
-        print(f"{count:6,} {verdict}")
+        print(f"is proved, but violates {row['violates']}: {row['name']}")
+    for verdict, count in Counter(row["without_progress"] for row in rows if "without_progress" in row).most_common():
+        print(f"{count:6,} break progress, and without that property are: {verdict}")
     print(f"{len(proved):,} of {len(unsafe):,} unsafe mutants are proved")
     return int(bool(proved))
 
@@ -277,8 +293,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("rules", nargs="*", metavar="RULE", help="mutate only these functions, such as merged_log")
     parser.add_argument("--results", type=Path, help="append a JSON line for each mutant, and skip those in the file")
-    parser.add_argument("--prove", action="store_true", help="check only safety, and try to prove the unsafe mutants")
-    parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of the suite for each mutant")
+    parser.add_argument("--prove", action="store_true", help="also try to prove the unsafe mutants")
+    parser.add_argument("--seconds", type=float, default=MAX_CPU_S, help="CPU time of a second run of the suite")
     options = parser.parse_args()
     chosen = [each for each in mutations() if not options.rules or each.function.split(".")[-1] in options.rules]
     if not chosen:
@@ -292,7 +308,8 @@ def main() -> int:
         if options.results:
             with options.results.open("a") as file:
                 print(json.dumps(row), file=file)
-    return (report_proofs if options.prove else report)([rows[each.name] for each in chosen])
+    results = [rows[each.name] for each in chosen]
+    return max(report(results), report_proofs(results) if options.prove else 0)
 
 
 if __name__ == "__main__":

@@ -232,6 +232,8 @@ class Attempt:
                     self._judge_path()
                     if self.refutation or len(self.doubts) >= MAX_OPEN_PATHS:
                         return
+            if self.paths and not (self.examples or self.doubts or self._has_example(theorem)):
+                self.doubts.append("no path is possible: the assumptions contradict each other")
         except (UnsupportedError, TooComplexError) as error:
             self.doubts.append(f"unsupported{at(error.place)}: {error}")
         except Exception as error:  # the interpreter has met a value that it does not expect
@@ -239,8 +241,16 @@ class Attempt:
                 f"unsupported{at(path.place)}: the interpreter fails with {type(error).__name__}: {error}"
             )
 
-        if self.compares and self.paths and not (self.examples or self.doubts):
-            self.doubts.append("no path is possible: the assumptions contradict each other")
+    def _has_example(self, theorem: CodeTheorem) -> bool:
+        """Whether some path runs on CPython. Assumptions that contradict each other would prove anything.
+
+        The paths are explored again, after the proof: a search for examples in between would disturb the solver.
+        """
+        for part in theorem.parts(self.seen):
+            for _ in path.explore(partial(self._run, part)):
+                if self.seen.before and agrees_with_cpython(self.seen):
+                    return True
+        return False
 
     def _run(self, part: ProofPart) -> None:
         self.seen.forget()

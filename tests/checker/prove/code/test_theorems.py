@@ -117,9 +117,10 @@ def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
     assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
 
 
-def test_a_comparison_notices_contradictory_assumptions(monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize("compare", [False, True])
+def test_contradictory_assumptions_prove_nothing(monkeypatch: pytest.MonkeyPatch, compare: bool) -> None:
     monkeypatch.setattr("raftproof.prove.code.assumptions.MAX_SERVERS", 0)
-    outcome = result_of(Raft, "Start", compare=True).outcome
+    outcome = result_of(Raft, "Start", compare).outcome
     assert outcome.verdict == "inconclusive"
     assert "contradict each other" in outcome.detail
 
