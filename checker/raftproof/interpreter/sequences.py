@@ -21,6 +21,7 @@ from raftproof.interpreter.terms import (
     is_same,
     negation,
     occurs,
+    shift_of,
     simplified,
     substitute,
 )
@@ -94,10 +95,23 @@ def greater(a: Term, b: Term) -> Term:
 # Searches
 
 
+def choose_in(part: Part, direction: Term = 0) -> Choice:
+    """Return the x of some item; with the `direction` x or -x, of the one where that is greatest.
+
+    A loop over `range(n)` reaches the items of another sequence at x + d. The solver finds no instances of a law about
+    f(x + d), so the choice is then one of x + d.
+    """
+    shift = shift_of(part.x, part.keep) if type(part.low) is int else 0
+    if is_same(shift, 0):
+        return choose(part.x, part.has(part.x), direction)
+    is_found, shifted = choose(part.x, simplified(part.has(part.x - shift)), direction)
+    return Choice(is_found, shifted - shift)
+
+
 def exists(value: Value, test: Callable[[Value], Term]) -> Term:
     """Return `any(test(item) for item in value)`."""
     parts = mapped(value, lambda item: (test(item), None))
-    return any_of(*(part.keep if part.is_single else choose(part.x, part.has(part.x)).is_found for part in parts))
+    return any_of(*(part.keep if part.is_single else choose_in(part).is_found for part in parts))
 
 
 def best(part: Part, key: Term) -> Choice:
@@ -112,7 +126,7 @@ def first_position(part: Part) -> Choice:
     """Return the x of the first item. For a set, it is any x: the proof must then succeed for every order."""
     if part.order == UNORDERED:
         return choose(part.x, part.has(part.x), is_new=True)
-    return choose(part.x, part.has(part.x), -part.x if part.order == ASCENDING else part.x)
+    return choose_in(part, -part.x if part.order == ASCENDING else part.x)
 
 
 def first(parts: list[Part], otherwise: Callable[[], Value]) -> Value:

@@ -96,6 +96,23 @@ SIMPLIFIED: dict[int, tuple[Term, Term]] = {}
 must build the same terms when it is repeated."""
 
 
+def shift_of(variable: Term, formula: Term) -> Term:
+    """Return d if the first function that a formula applies to a variable gets `variable + d`; otherwise 0."""
+    waiting = [simplified(formula)]
+    seen = set()
+    for term in waiting:  # grows meanwhile
+        if not z3.is_app(term) or term.get_id() in seen:
+            continue
+        seen.add(term.get_id())
+        operands = [each for each in term.children() if occurs(variable, each)]
+        if term.decl().kind() == z3.Z3_OP_UNINTERPRETED and operands and z3.is_int(operands[0]):
+            shift = simplified(operands[0] - variable)
+            if not occurs(variable, shift):
+                return shift
+        waiting += operands
+    return 0
+
+
 def simplified(term: Term) -> Term:
     """Return a simpler equal term; a Python constant if there is one."""
     if not isinstance(term, z3.ExprRef):

@@ -7,6 +7,7 @@ import pytest
 
 from raftimpl.core import raft
 from raftimpl.core.raft import Raft
+from raftimpl.core.types import Persist, ServerState
 from raftproof.interpreter.operators import is_subset
 from raftproof.interpreter.path import path
 from raftproof.interpreter.sequences import cardinality
@@ -99,6 +100,24 @@ def test_all_unsafe_mutants_are_tried() -> None:
 def test_a_harmless_mutant_is_proved(name: str, theorem: str) -> None:
     """No other input reaches the changed rule."""
     assert result_of(MUTANTS[name].variant, theorem).outcome.verdict == "proved"
+
+
+class SearchesByPosition(Raft):
+    """Finds the first changed entry by its position, from 0, and not by its index."""
+
+    def durable_writes(self, before: ServerState, after: ServerState) -> tuple[Persist, ...]:
+        old = before.log.entries
+        new = after.log.entries
+        shorter = min(len(old), len(new))
+        if before.log.snapshot != after.log.snapshot or old[:shorter] == new[:shorter]:
+            return super().durable_writes(before, after)
+        equal = next(position for position in range(shorter) if old[position] != new[position])
+        return (Persist(after.current_term, after.voted_for, after.log.first_index + equal, new[equal:]),)
+
+
+@pytest.mark.thorough
+def test_a_search_by_position_is_proved() -> None:
+    assert result_of(SearchesByPosition, "AppendEntries").outcome.verdict == "proved"
 
 
 @pytest.mark.thorough(but=["TermIn32Bits", "Patched", "Remembers", "Intercepts", "ReturnsAList", "AtTheStart", "Hides"])
