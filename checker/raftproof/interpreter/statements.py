@@ -130,7 +130,10 @@ class Frame(Evaluator):
                     self.require_unshared(name)
                 return self.assign(target, computed(sign, old, eager(self.value(value, variables))), variables)
             case ast.Expr(ast.Call(ast.Attribute(ast.Name(name), method), [value], [])) if method in loops.MUTATORS:
-                return self.mutate(node, name, method, eager(self.value(value, variables)), variables)
+                argument = self.value(value, variables)
+                if method in ("extend", "update") and is_used_up_at_once(value, name):
+                    argument = Items(parts_of(argument))
+                return self.mutate(node, name, method, eager(argument), variables)
             case ast.Expr(ast.Yield(value)):
                 new = [Part(eager(value and self.value(value, variables)))]
                 return {**variables, YIELDED: Items(variables[YIELDED].parts + new)}
@@ -322,3 +325,8 @@ class Frame(Evaluator):
 
 def never(_: Variables) -> Value:
     raise UnsupportedError("a loop whose last round is not known to exit")
+
+
+def is_used_up_at_once(argument: ast.expr, extended: str) -> bool:
+    """Return whether an argument is a generator expression that cannot see the variable to which it adds its items."""
+    return isinstance(argument, ast.GeneratorExp) and all(each.id != extended for each in inside(argument, ast.Name))

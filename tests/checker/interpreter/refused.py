@@ -240,6 +240,13 @@ def aliased_list(a):
     return other
 
 
+def extended_by_its_own_items(a):
+    "stored for later"
+    one = [a]
+    one.extend(x + 1 for x in one if x < 3)
+    return one
+
+
 def aliased_by_addition(a):
     "may have an alias"
     one = []

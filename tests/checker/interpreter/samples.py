@@ -473,6 +473,19 @@ def accumulators(xs: Numbers):
     return kept, seen, pairs, count
 
 
+def extended_by_a_generator(xs: Numbers, a: int):
+    kept = [a]
+    seen = {a}
+    kept.extend(x + a for x in xs if x > 1)
+    seen.update(x % 3 for x in xs)
+    return kept, seen
+
+
+def search_by_position(xs: Numbers):
+    rest = xs[1:]
+    return next((at for at in range(len(rest)) if rest[at] > 1), -1), any(rest[at] == 0 for at in range(len(rest)))
+
+
 def partition(xs: Numbers):
     small = []
     others = []
