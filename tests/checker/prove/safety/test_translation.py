@@ -69,6 +69,13 @@ def changed(state: State, random: Random) -> State:
     return {**state, function.name: values if value == EVALUATOR.default(function) else {**values, point: value}}
 
 
+def falsified(state: State, random: Random) -> State:
+    """Return the state with values changed until some proposition is false."""
+    while all(EVALUATOR.value(proposition.formula, state) for proposition in PROPOSITIONS):
+        state = changed(state, random)
+    return state
+
+
 def runs(seed: int, length: int) -> Iterator[SpecExecution]:
     yield from Walker(EVALUATOR, guided=0.9).walk(Random(seed), length)
 
@@ -76,14 +83,11 @@ def runs(seed: int, length: int) -> Iterator[SpecExecution]:
 @pytest.mark.parametrize("seed", range(cases(10)))
 def test_propositions_are_true_of_the_same_states(seed: int) -> None:
     random = Random(seed)
-    said = set()
     for run in islice(runs(seed, 60), None, None, 12):
-        for state in (run.state, changed(run.state, random), changed(changed(run.state, random), random)):
+        for state in (run.state, changed(run.state, random), falsified(run.state, random)):
             for proposition in PROPOSITIONS:
                 expected = EVALUATOR.value(proposition.formula, state)
                 assert FINITE.value(proposition.formula, Scope(known(state))) is expected, proposition.name
-                said.add(expected)
-    assert said == {False, True}
 
 
 def scope_of(step: ActionStep, state: State) -> Scope:
