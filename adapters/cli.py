@@ -12,20 +12,21 @@ from raftproof.cli.exits import USAGE_ERROR
 from raftproof.cli.main import main as raftproof
 from raftproof.errors import RaftproofError, UsageError
 
-USAGE = "python -m adapters [NAME] [--build] [--fault FAULT] [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
+USAGE = "python -m adapters [NAME] [--build | --check] [--fault FAULT] [JUDGE OPTIONS] [-- ADAPTER OPTIONS]"
 
 DESCRIPTION = """\
 Build the adapter of a Raft library, and judge the library. Without NAME, list the libraries.
 
 Judge options go to `raftproof judge lockstep`; see its --help. For a library that is recorded,
-they go to `raftproof judge trace`. Adapter options replace the `options` in NAME/adapter.toml;
-NAME/README.md lists them.
+they go to `raftproof judge trace`; with --check, to `raftproof check`. Adapter options
+replace the `options` in NAME/adapter.toml; NAME/README.md lists them.
 """
 
 EPILOG = """\
 examples:
   python -m adapters etcd_raft
   python -m adapters etcd_raft --servers 5 --seed 7 -- -pre-vote
+  python -m adapters etcd_raft --check --terms 2 --entries 1 --crashes 1
   python -m adapters etcd_raft --fault forget-vote
   python -m adapters liferaft --script figure-8
   python -m adapters templates/go --check-adapter
@@ -45,6 +46,7 @@ def argument_parser() -> argparse.ArgumentParser:
     )
     parser.add_argument("name", nargs="?", metavar="NAME", help="a folder of adapters/")
     parser.add_argument("--build", action="store_true", help="only build; print the command that starts the adapter")
+    parser.add_argument("--check", action="store_true", help="explore every behaviour, with `raftproof check`")
     parser.add_argument(
         "--fault",
         choices=faulty.FAULTS,
@@ -65,6 +67,8 @@ def main(arguments: Sequence[str]) -> int:
     chosen, judge_options = parser.parse_known_args(arguments)
     if chosen.name is None and arguments:
         parser.error("expected the NAME of a library before the options")
+    if chosen.check and chosen.fault:
+        parser.error("--fault falsifies only the responses of lockstep: it cannot be combined with --check")
     try:
         if chosen.name is None:
             print_libraries()
@@ -73,6 +77,8 @@ def main(arguments: Sequence[str]) -> int:
         if chosen.build:
             print(shlex.join(command))
             return 0
+        if chosen.check:
+            return run_printed(["check", "--adapter", shlex.join(command), *judge_options])
         return judge(chosen.name, command, judge_options)
     except RaftproofError as error:
         print(f"adapters: {error}", file=sys.stderr)
@@ -100,7 +106,7 @@ def adapter_command(name: str, options: Sequence[str] | None, fault: str | None)
 
 
 def judge(name: str, command: Sequence[str], options: Sequence[str]) -> int:
-    """Run the judge on a built adapter. Print its command first, so that the user can repeat and vary it."""
+    """Run the judge on a built adapter."""
     description = describe(name)
     if description.mode == "lockstep":
         subject = ["--adapter", shlex.join(command)]
@@ -108,7 +114,11 @@ def judge(name: str, command: Sequence[str], options: Sequence[str]) -> int:
         raise UsageError(f"--script and --check-adapter need a lockstep adapter, but {name} records a trace")
     else:
         subject = [record(name, command)]
-    arguments = ["judge", description.mode, *subject, *description.judge, *options]
+    return run_printed(["judge", description.mode, *subject, *description.judge, *options])
+
+
+def run_printed(arguments: list[str]) -> int:
+    """Run a command of raftproof. Print it first, so that the user can repeat and vary it."""
     print(shlex.join(["raftproof", *arguments]), file=sys.stderr)
     return raftproof(arguments)
 

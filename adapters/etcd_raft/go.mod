@@ -9,3 +9,7 @@ require (
 	github.com/golang/protobuf v1.5.4 // indirect
 	google.golang.org/protobuf v1.33.0 // indirect
 )
+
+require raftproof/kit v0.0.0
+
+replace raftproof/kit => ../templates/go/kit

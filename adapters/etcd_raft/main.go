@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"go.etcd.io/raft/v3"
+
+	"raftproof/kit"
 )
 
 // features are what a recording may have in it; a heartbeat, a proposal and the first election always are.
@@ -57,15 +59,17 @@ func lockstep(arguments []string) {
 	flags := flag.NewFlagSet("lockstep", flag.ExitOnError)
 	preVote := flags.Bool("pre-vote", false, "ask for votes before an election")
 	checkQuorum := flags.Bool("check-quorum", false, "leaders step down without a quorum, and followers keep to their leader")
+	stepDown := flags.Bool("step-down-on-removal", false, "a leader that is removed becomes a follower")
 	size := flags.Uint64("message-size", 1<<40, "bytes of entries in a message")
 	lie := flags.String("fault", "", "something wrong that is to be found")
+	leaveOut := flags.String("leave-out", "", "more fields that the hash leaves out, as Type.field, separated by commas")
 	must(flags.Parse(arguments))
 	raft.SetLogger(silent())
-	adapter := &adapter{
-		settings: settings{preVote: *preVote, checkQuorum: *checkQuorum, maxSizePerMessage: *size},
-		fault:    faultNamed(*lie),
+	chosen := settings{
+		preVote: *preVote, checkQuorum: *checkQuorum, stepDownOnRemoval: *stepDown, forwarding: true,
+		maxSizePerMessage: *size,
 	}
-	must(adapter.serve(os.Stdin, os.Stdout))
+	kit.Serve(library(chosen, faultNamed(*lie), strings.Split(*leaveOut, ",")))
 }
 
 // setOf reads a list of features.

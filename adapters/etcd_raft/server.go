@@ -26,6 +26,7 @@ type server struct {
 	settings settings
 	tracer   raft.TraceLogger // may be nil
 	fault    fault
+	observe  func(raft.Ready) // may be nil; is called when the entries are on disk and applied
 	disk     *disk
 	previous *disk // before the last write, if the fault is unsyncedWrite
 
@@ -99,6 +100,9 @@ func (s *server) finish() []pb.Message {
 	s.ready = nil
 	s.persist(ready)
 	s.apply(ready)
+	if s.observe != nil {
+		s.observe(ready)
+	}
 	s.node.Advance(ready)
 	return ready.Messages
 }
@@ -170,7 +174,15 @@ func copied(message pb.Message) pb.Message {
 	return received
 }
 
-func silent() raft.Logger { return &raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)} }
+// A silentLogger does not even format its lines, which would take most of the time. It still panics.
+type silentLogger struct{ *raft.DefaultLogger }
+
+func (silentLogger) Infof(string, ...any)    {}
+func (silentLogger) Warningf(string, ...any) {}
+
+func silent() raft.Logger {
+	return silentLogger{&raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}}
+}
 
 func must(err error) {
 	if err != nil {

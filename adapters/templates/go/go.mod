@@ -1,3 +1,7 @@
 module adapter
 
 go 1.22
+
+require raftproof/kit v0.0.0
+
+replace raftproof/kit => ./kit

@@ -35,13 +35,14 @@ type Raft struct {
 	Role        string
 	Commit      int
 	id, size    int
+	batch       int // the most entries in a message; 0 is any number
 	io          IO
 	votes       map[int]bool
 	next, match []int
 }
 
-func NewRaft(id, size int, saved Durable, io IO) *Raft {
-	return &Raft{Durable: saved, Role: "follower", id: id, size: size, io: io}
+func NewRaft(id, size, batch int, saved Durable, io IO) *Raft {
+	return &Raft{Durable: saved, Role: "follower", id: id, size: size, batch: batch, io: io}
 }
 
 func (r *Raft) Timeout() {
@@ -157,9 +158,13 @@ func (r *Raft) countMatch(id, index int) {
 
 func (r *Raft) sendEntries(to int) {
 	prev := r.next[to] - 1
+	entries := r.Log[prev:]
+	if r.batch > 0 {
+		entries = entries[:min(r.batch, len(entries))]
+	}
 	r.send(to, Message{
 		Type: "AppendEntries", Index: prev, IndexTerm: r.termAt(prev),
-		Entries: slices.Clone(r.Log[prev:]), Commit: r.Commit,
+		Entries: slices.Clone(entries), Commit: r.Commit,
 	})
 }
 

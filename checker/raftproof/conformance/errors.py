@@ -1,9 +1,18 @@
-"""The exceptions that end a judgement early. The API turns them into the verdict inconclusive."""
+"""The exceptions that end a judgement early."""
+
+from raftproof.errors import RaftproofError
 
 
 class InconclusiveError(Exception):
-    """The trace has too little information, or more than can be remembered; the text says which."""
+    """The trace has too little information, or more than can be remembered; the text says which.
+
+    The API turns it into the verdict inconclusive.
+    """
 
 
 class UnknownStateError(InconclusiveError):
     """A server has differed from the specification, and its state is not known any more."""
+
+
+class MalformedStepError(RaftproofError):
+    """Raised for a step that contradicts itself: an error of the recording, not of the implementation."""

@@ -187,7 +187,12 @@ def _run(engine: Engine) -> None:
 def _search_and_audit(engine: Engine) -> None:
     semantics = engine.semantics
     semantics.initial()  # comes first, because `initial` may set attributes of a process
-    variables = Variables(semantics.system)
+    variables = Variables(semantics.system) if semantics.system.repeats_calls else None
+
+    def verify_calls() -> None:
+        if variables is not None:
+            verify_deterministic(semantics, engine.answers(), variables)
+
     try:
         _check_start(engine)
         if engine.counterexample is None:
@@ -197,11 +202,11 @@ def _search_and_audit(engine: Engine) -> None:
         raise
     except Exception:
         # A model that is not deterministic can make a search fail in any way. If so, report that cause instead.
-        verify_deterministic(semantics, engine.answers(), variables)
+        verify_calls()
         raise
     if engine.limit is not None:
         return
-    verify_deterministic(semantics, engine.answers(), variables)
+    verify_calls()
     # A wrong `permute` can only hide states: a counterexample is real in any case.
     if engine.uses_symmetry and semantics.system.audit and engine.visited_all and not engine.counterexample:
         engine.verify_symmetry()

@@ -199,6 +199,12 @@ class System:
     exploration did not try.
     """
 
+    repeats_calls: bool = True
+    """Whether an exploration ends by calling the processes again, to verify that they are deterministic.
+
+    Turn it off only for processes that remember their own results, and test them in another way.
+    """
+
     @property
     def loses_messages(self) -> bool:
         """Whether the network may lose messages."""

@@ -7,13 +7,13 @@ Its first wrong step is enough, because each step is compared with the specifica
 """
 
 import signal
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, replace
-from typing import NamedTuple
+from typing import Any, NamedTuple, Protocol
 
 from raftproof.budget import Budget, Limits, default_memory
 from raftproof.engine import Mode, Result
-from raftproof.engine.partitions import MIN_PARTITION_BYTES, lacks_time
+from raftproof.engine.partitions import MIN_PARTITION_BYTES, Partition, lacks_time
 from raftproof.model import Kind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
@@ -179,11 +179,18 @@ SUITE = (
 """Short explorations come first, so that most bugs are reported within seconds."""
 
 
+class Checkable(Protocol):
+    """An exploration as plain values, for a worker."""
+
+    def check(self, partition: Partition, **options: Any) -> Result:
+        """Explore; `options` are the limits and the workers of `raftproof.check`."""
+
+
 class SuiteTask(NamedTuple):
     """An exploration of the suite, for a worker."""
 
     position: int
-    problem: RaftCheck
+    problem: Checkable
     limits: Limits
 
 
@@ -205,11 +212,30 @@ def run_suite(
     symmetry: bool = True,
     limits: Limits | None = None,
 ) -> Iterator[tuple[Exploration, Result | None]]:
+    """Explore our own Raft, or other rules: see `run_explorations`.
+
+    `only` has the names of the properties to check, by default all.
+    """
+    must_differ = variant is not None
+
+    def problem_of(part: Exploration) -> RaftCheck:
+        names = [name for name in part.properties if name in only or not only]
+        names += [*part.witnesses, DIFFERS] if must_differ else part.witnesses
+        return RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
+
+    for part, result in run_explorations(suite, tasks, problem_of, limits):
+        if result and any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties):
+            must_differ = False
+        yield part, result
+
+
+def run_explorations(
+    suite: Sequence[Exploration], tasks: Tasks, problem_of: Callable[[Exploration], Checkable], limits: Limits | None
+) -> Iterator[tuple[Exploration, Result | None]]:
     """Yield each exploration as it ends, with its result; None if its worker died.
 
     After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
-    `only` has the names of the properties to check, by default all. The limits of time and memory are for the whole
-    suite.
+    The limits of time and memory are for the whole suite.
     """
     limits = limits or Limits()
     width = min(tasks.width, len(suite))
@@ -219,16 +245,11 @@ def run_suite(
         limits = replace(limits, max_memory=memory // width)
     budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
     awaited = set(range(len(suite)))
-    must_differ = variant is not None
-
-    def task_at(position: int) -> SuiteTask:
-        part = suite[position]
-        names = [name for name in part.properties if name in only or not only]
-        names += [*part.witnesses, DIFFERS] if must_differ else part.witnesses
-        problem = RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
-        return SuiteTask(position, problem, budget.remaining_limits())
-
-    waiting = (task_at(position) for position in range(len(suite)) if position in awaited)
+    waiting = (
+        SuiteTask(position, problem_of(part), budget.remaining_limits())
+        for position, part in enumerate(suite)
+        if position in awaited
+    )
     for task, found in tasks.completed(run_task, waiting, width):
         # A task has only the time that was left.
         result = replace(found, limit=f"max_seconds={limits.max_seconds:g}") if found and lacks_time(found) else found
@@ -237,7 +258,5 @@ def run_suite(
         awaited.discard(task.position)
         if result and (result.counterexample or lacks_time(result)):
             awaited -= set(range(task.position, len(suite)))
-        if result and any(each.name == DIFFERS and each.verdict == "holds" for each in result.properties):
-            must_differ = False
         if not awaited:
             return

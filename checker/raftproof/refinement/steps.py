@@ -13,7 +13,9 @@ from raftspec.universe import VoterSets
 FORMAT = "raftproof/trace/1"
 
 Role = Literal["follower", "pre-candidate", "candidate", "leader"]
-StepEvent = Literal["start", "timeout", "heartbeat", "propose", "receive", "other"]
+StepEvent = Literal[
+    "start", "timeout", "heartbeat", "propose", "read", "compact", "transfer", "check_quorum", "receive", "other"
+]
 Number = Annotated[int, msgspec.Meta(ge=0)]
 ServerName = Annotated[str, msgspec.Meta(min_length=1)]
 
@@ -236,11 +238,22 @@ class LogChange(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     entries: tuple[TracedEntry, ...] = ()
 
 
+class ReadAnswer(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    """The answer to a linearizable read, from a state machine that has applied the entries up to `applied`."""
+
+    read: str
+    applied: Number
+
+
 class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """A step of a server: its input, the state after it, and the sent messages.
 
     `event` is "start" (also after a crash), "timeout" (it starts an election, for any reason), "heartbeat", "propose"
-    (a client request), "receive" (with `message`) or "other". `log` is necessary if the log has changed.
+    (a client request), "read" (with `read`, its name), "compact", "transfer", "check_quorum", "receive" (with
+    `message`) or "other". `log` is necessary if the log has changed.
+
+    Optional: `applied` is the change of the state machine, which counts as the list of all entries that it has got. It
+    is empty before each start. `answers` are the reads that the step answers.
     """
 
     server: ServerName
@@ -249,6 +262,9 @@ class TraceStep(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_
     message: Message | None = None
     log: LogChange | None = None
     sends: tuple[Message, ...] = ()
+    applied: LogChange | None = None
+    read: str | None = None
+    answers: tuple[ReadAnswer, ...] = ()
 
     def __str__(self) -> str:
         return f"{self.server} {EVENTS[self.event]}" + (f" {self.message}" if self.message else "")
@@ -259,6 +275,10 @@ EVENTS: dict[StepEvent, str] = {
     "timeout": "starts an election",
     "heartbeat": "has a heartbeat timeout",
     "propose": "receives a client request",
+    "read": "receives a client's read",
+    "compact": "compacts its log",
+    "transfer": "is asked to transfer its leadership",
+    "check_quorum": "has not heard from a quorum",
     "receive": "receives",
     "other": "takes a step without an input",
 }

@@ -19,17 +19,23 @@ def counterexample_text(found: Counterexample, narration: Narration, details: bo
         details: Show the exact input and the changed fields of every step. By default, steps that have a sentence
             show them only if they have a fault: eight sentences read faster than eight lists of fields.
     """
-    lines = wrapped(f"{found.violated} is violated after {counted(found.length, 'step')}:")
+    return violation_text(found.violated, narration, details, is_lasso=found.loop_start is not None)
+
+
+def violation_text(violated: str, narration: Narration, details: bool = False, is_lasso: bool = False) -> str:
+    """The same for any behaviour that violates a property."""
+    length = len(narration.steps)
+    lines = wrapped(f"{violated} is violated after {counted(length, 'step')}:")
     lines += step_lines(narration, details)
     servers = list(_server_lines(narration))
     if servers:
         lines += ["", "At the end:", *servers, ""]
-    if narration.steps and found.loop_start is None and narration.explanation:
-        lines += wrapped(narration.explanation, f"Step {found.length}: ")
+    if narration.steps and not is_lasso and narration.explanation:
+        lines += wrapped(narration.explanation, f"Step {length}: ")
     else:
         lines += wrapped(narration.explanation)
     if narration.cause:
-        lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {found.length}: ")))
+        lines += wrapped(narration.cause.text, "Cause:".ljust(len(f"Step {length}: ")))
     return "\n".join(lines).rstrip()
 
 

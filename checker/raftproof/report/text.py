@@ -35,10 +35,14 @@ MARKS = {
 """The marks of properties, by their verdicts."""
 
 
-def result_text(result: Result | Simulation, bounds: str) -> str:
-    """Return a result as text, without its counterexample. `bounds` describes them in words."""
-    lines = _simulation_lines(result, bounds) if isinstance(result, Simulation) else _exploration_lines(result, bounds)
-    return "\n".join(lines)
+def result_text(result: Result | Simulation, bounds: str, rows: Sequence[str] = ()) -> str:
+    """Return a result as text, without its counterexample.
+
+    `bounds` describes them in words. For an exploration, the lines of more `rows` may follow them.
+    """
+    if isinstance(result, Simulation):
+        return "\n".join(_simulation_lines(result, bounds))
+    return "\n".join(_exploration_lines(result, bounds, rows))
 
 
 def row(title: str, text: str | None) -> list[str]:
@@ -50,13 +54,14 @@ def _bounds_row(bounds: str) -> list[str]:
     return wrapped_list(bounds.split(", "), ",", f"  {'bounds':10}")
 
 
-def _exploration_lines(result: Result, bounds: str) -> Iterator[str]:
+def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iterator[str]:
     is_interrupted = result.limit == "interrupted"
     explanation = "the exploration was interrupted" if is_interrupted else EXPLANATIONS[result.verdict]
     yield f"{result.verdict.upper()}: {explanation}."
     yield from row("limit", result.limit)
     yield from row("warning", result.warning)
     yield from _bounds_row(bounds)
+    yield from rows
     if result.partitions > 1:
         partitions = f"into {result.partitions:,} partitions"
         yield from row("divided", f"{partitions}; states and steps are sums, memory is the maximum")

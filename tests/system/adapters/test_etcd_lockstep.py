@@ -60,7 +60,7 @@ def test_the_answers_are_those_of_the_protocol(etcd_raft: Path, option: str) -> 
     events = Counter[str]()
     sent = set[str | int | None]()
     for answer in answers:
-        assert answer.keys() <= {"peer", "header", "steps"}
+        assert answer.keys() <= {"peer", "header", "can", "steps"}
         for step in msgspec.convert(answer["steps"], list[TraceStep]):
             events[step.event] += 1
             assert step.message is None or step.message.id in sent

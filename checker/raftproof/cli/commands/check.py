@@ -1,6 +1,6 @@
 """`raftproof check`: explore every behaviour of small clusters."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import asdict, dataclass, replace
 from functools import partial
@@ -15,11 +15,15 @@ from raftproof.cli.bounds import has_bounds, parse_bounds, with_bounds
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import STDOUT, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
+from raftproof.conformance.exploration.api import LibraryCheck, property_names
+from raftproof.conformance.exploration.capabilities import capabilities_of_command, fitted_suite, require_capable
+from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S
+from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
 from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, require_writable, write_file
-from raftproof.model import Property, System
+from raftproof.model import Network, Property, System
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.labels import RaftLabels
@@ -27,10 +31,11 @@ from raftproof.raft.partitions import RaftCheck
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.selection import default_mode, select_explorations, select_properties, suite_property_names
-from raftproof.raft.suite import run_suite
-from raftproof.raft.suite_results import collect_results
+from raftproof.raft.suite import SUITE, Exploration, run_explorations, run_suite
+from raftproof.raft.suite_results import SuiteResults, collect_results
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
+from raftproof.report.commands.library import library_report, library_total
 from raftproof.report.commands.results import result_report
 from raftproof.report.commands.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
 from raftproof.tasks import LocalTasks, Tasks, tasks_on
@@ -42,6 +47,12 @@ MAX_PARTITIONS = 1_000
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
 SEARCH = o.OptionGroup("Search")
+
+LIBRARY = o.OptionGroup("Another library")
+
+ADAPTER = LIBRARY.option("COMMAND", "Check the library behind this adapter; see docs/guides/check-library.md.")
+ALLOW = LIBRARY.option("CONDITION", "Go on after a step that differs from this unsafe condition. May be repeated.")
+TIMEOUT = LIBRARY.option("SECONDS", "Timeout for one response. Time without a CPU does not count. [default: 60]")
 
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
 MODE = SEARCH.option(
@@ -101,6 +112,9 @@ def check(
     cut: Annotated[str | None, CUT] = None,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
+    adapter: Annotated[str | None, ADAPTER] = None,
+    allow: Annotated[list[str] | None, ALLOW] = None,
+    timeout: Annotated[float | None, TIMEOUT] = None,
     only: o.PropertyOption = None,
     mode: Annotated[str | None, MODE] = None,
     symmetry: Annotated[bool, SYMMETRY] = True,
@@ -128,6 +142,8 @@ def check(
     every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
     bounds, and the rules that never ran. Progress and Availability are then checked only with --property.
 
+    With --adapter, the same explorations run on another library, in any language, as far as its adapter can follow.
+
     Exit codes:
       0  holds
       1  violated: the report has a counterexample
@@ -138,6 +154,7 @@ def check(
     Examples:
       raftproof check
       raftproof check --rules my_rules:MyRaft
+      raftproof check --adapter ./adapter
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
       raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
       raftproof check --servers 2 --network fifo
@@ -161,35 +178,102 @@ def check(
     )
     require_writable(json)
     require_folder(save, "--save")
+    of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray}
+    of_one = {"--graph": graph, "--partitions": partitions, "--checkpoint": checkpoint}
+    if adapter is not None:
+        refuse_given(of_our_own | of_one, "cannot be combined with --adapter")
+        library = library_check(adapter, allow, timeout, options)
+        return check_library(library, bounds if has_bounds(context) else None, options, list_only)
+    refuse_given({"--allow": allow, "--timeout": timeout}, "is for another library: give --adapter")
     if list_only:
         typer.echo(suite_as_commands(select_explorations(suite_property_names(options.only))))
         return SUCCESS
     if has_bounds(context):
         graph_options = GraphOptions(graph, graph_max_states) if graph else None
         return check_bounds(bounds, options, partitions, checkpoint, graph_options)
-    for option, value in {"--graph": graph, "--partitions": partitions, "--checkpoint": checkpoint}.items():
-        if value is not None:
-            raise UsageError(f"{option} is for one exploration, not for the suite: give a bound, such as --servers 3")
+    refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options)
+
+
+def refuse_given(options: Mapping[str, object], reason: str) -> None:
+    for option, value in options.items():
+        if value is not None:
+            raise UsageError(f"{option} {reason}")
 
 
 def check_suite(options: CheckOptions) -> int:
     """Print the explorations of the suite as they end, then the verdict; return the exit code."""
     only = suite_property_names(options.only)
     suite = select_explorations(only)
-    echo = partial(typer.echo, err=options.json == STDOUT)
-    with options.tasks() as tasks:
-        echo(suite_title(suite))
-        mode = options.mode or "merging"
-        running = run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
-        results = collect_results(
-            suite, running, lambda exploration, result: echo(exploration_line(exploration, result))
-        )
-    echo()
+    mode = options.mode or "merging"
+
+    def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
+        return run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
+
+    results = watch_suite(suite, run, options)
     report = result_report(results.overall, results.violated_bounds, options.variant, options.save)
     write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
     print_text(report.text, options.json)
     return EXIT_CODES[results.overall.verdict]
+
+
+def watch_suite(
+    suite: Sequence[Exploration],
+    run: Callable[[Tasks], Iterator[tuple[Exploration, Result | None]]],
+    options: CheckOptions,
+) -> SuiteResults:
+    """Run a suite, and print its explorations as they end."""
+    echo = partial(typer.echo, err=options.json == STDOUT)
+    with options.tasks() as tasks:
+        echo(suite_title(suite))
+        results = collect_results(
+            suite, run(tasks), lambda exploration, result: echo(exploration_line(exploration, result))
+        )
+    echo()
+    return results
+
+
+def library_check(
+    command: str, allow: Sequence[str] | None, timeout: float | None, options: CheckOptions
+) -> LibraryCheck:
+    """Return the parts of a library's explorations that do not depend on their bounds."""
+    allowed = tuple(allowed_conditions(allow or ()))
+    seconds = RESPONSE_TIMEOUT_S if timeout is None else timeout
+    return LibraryCheck(
+        command, Bounds(), property_names(Bounds(), options.only), "merging", options.symmetry, allowed, seconds
+    )
+
+
+def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOptions, list_only: bool) -> int:
+    """Explore a library within bounds, or by the suite, and print the result; return the exit code."""
+    capabilities = capabilities_of_command(library.command, library.timeout)
+    suite = fitted_suite(SUITE, capabilities)
+    if list_only:
+        typer.echo(suite_as_commands(suite.explorations, ["--adapter", library.command]))
+        return SUCCESS
+
+    def problem_within(bounds: Bounds, witnesses: Collection[str] | None) -> LibraryCheck:
+        mode = options.mode or ("merging" if bounds.network is Network.DUPLICATING else "exact")
+        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, witnesses), mode=mode)
+
+    def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
+        return run_explorations(
+            suite.explorations, tasks, lambda part: problem_within(part.bounds, part.witnesses), options.limits
+        )
+
+    if bounds is None:
+        results = watch_suite(suite.explorations, run, options)
+        result = library_total(results.overall, list(results.by_name.values()))
+        report = library_report(result, results.violated_bounds, capabilities, suite, library.command, options.save)
+        report.document["explorations"] = exploration_documents(results)
+    else:
+        require_capable(capabilities, bounds)
+        with progress_on_stderr("check") as progress:
+            result = problem_within(bounds, None).check(progress=progress, **asdict(options.limits))
+        report = library_report(result, bounds, capabilities, None, library.command, options.save)
+    write_json(report.document, options.json)
+    print_text(report.text, options.json)
+    return EXIT_CODES[result.verdict]
 
 
 def check_bounds(

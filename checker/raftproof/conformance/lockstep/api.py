@@ -299,6 +299,7 @@ def replay_adapter(
         schedule.seed,
         schedule.network,
         spares=schedule.spares,
+        options=schedule.options,
         allow=allow,
         strict=strict,
     )

@@ -4,13 +4,17 @@ from collections.abc import Mapping
 
 from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent
 from raftproof.conformance.lockstep.sent_messages import SentMessage
-from raftproof.refinement.steps import TraceStep
+from raftproof.refinement.steps import Message, TraceStep
 
 EVENT_WORDS: Mapping[EventKind, str] = {
     "timeout": "has an election timeout",
     "heartbeat": "has a heartbeat timeout",
     "propose": "receives the client request",
     "change": "receives the request to change",
+    "read": "receives a client's read",
+    "compact": "compacts its log",
+    "transfer": "is asked to transfer its leadership to",
+    "check_quorum": "has not heard from a quorum",
     "deliver": "receives",
     "crash": "crashes",
     "restart": "restarts",
@@ -19,13 +23,22 @@ EVENT_WORDS: Mapping[EventKind, str] = {
 
 def describe_event(event: LockstepEvent, sent: SentMessage | None) -> str:
     """Return an event as a sentence; `sent` is the message of a delivery."""
-    text = f"{event.server} {EVENT_WORDS[event.do]}"
-    if sent is not None:
-        text += f" {sent.message}"
+    return f"{event.server} {describe_input(event, sent.message if sent else None)}"
+
+
+def describe_input(event: LockstepEvent, message: Message | None) -> str:
+    """Return an event as the rest of a sentence that begins with its server."""
+    text = EVENT_WORDS[event.do]
+    if message is not None:
+        text += f" {message}"
     elif event.do == "propose":
         text += f" {event.value}"
     elif event.do == "change":
         text += f" {event.member} to {event.to}"
+    elif event.do == "transfer":
+        text += f" {event.member}"
+    if event.hears_leader:
+        text += ", while it hears a leader"
     if event.crash_after is not None:
         text += f", and crashes after {event.crash_after} effects"
     return text
@@ -37,6 +50,8 @@ def describe_result(step: TraceStep) -> str:
     text = f"{state.role}, term {state.term}, vote {state.vote or 'none'}, commit {state.commit}"
     if step.log:
         text += f", log from {step.log.keep + 1}: {[entry.term for entry in step.log.entries]}"
+    for answer in step.answers:
+        text += f", answers read {answer.read} with {answer.applied} entries applied"
     if step.sends:
         types = dict.fromkeys(type(message).__name__ for message in step.sends)
         text += f", sends {', '.join(types)}"

@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 from raftimpl.core.raft import MAX_SERVERS
 from raftproof.conformance.errors import InconclusiveError, UnknownStateError
-from raftproof.conformance.lockstep.protocol import Adapter, LockstepEvent
+from raftproof.conformance.lockstep.protocol import NO_OPTIONS, Adapter, ClusterOptions, LockstepEvent
 from raftproof.conformance.lockstep.recovery import recovers
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.scheduler import LockstepScheduler
@@ -43,6 +43,7 @@ class LockstepPlan:
     allow: tuple[str, ...] = ()
     strict: bool = False
     spares: int = 0
+    options: ClusterOptions = NO_OPTIONS
 
     def __post_init__(self) -> None:
         allowed_conditions(self.allow)
@@ -75,7 +76,16 @@ class LockstepPlan:
         """Begin a run. Raises InconclusiveError if the adapter does not respond."""
         names = [str(number) for number in range(1, self.servers + self.spares + 1)]
         spares = names[self.servers :]
-        return LockstepRun(adapter, names, seed, self.network, spares=spares, allow=self.allow, strict=self.strict)
+        return LockstepRun(
+            adapter,
+            names,
+            seed,
+            self.network,
+            spares=spares,
+            allow=self.allow,
+            strict=self.strict,
+            options=self.options,
+        )
 
 
 class DifferingRun(NamedTuple):

@@ -1,6 +1,6 @@
 """The protocol between raftproof and an adapter; docs/guides/lockstep.md describes it."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Literal, Protocol
 
 import msgspec
@@ -8,11 +8,38 @@ import msgspec
 from raftproof.errors import RaftproofError
 from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
 
-EventKind = Literal["timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart"]
+OptionalKind = Literal["compact", "read", "transfer", "check_quorum"]
+"""The requests that an adapter gets only if it has declared them."""
+
+EventKind = Literal["timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind]
+Capability = Literal[
+    "crash_after", "hears_leader", "pre_vote", "batch", "change", "learners", "applied", "run", OptionalKind
+]
 Membership = Literal["voter", "learner", "removed"]
 
 BEGIN = 0
 """The number of the request that begins a run; the source of the messages sent there."""
+
+
+class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The fields of "begin" that set options of the library. An adapter declares those that it knows."""
+
+    pre_vote: bool = False
+    batch: int | None = None
+    """The maximum number of entries in one AppendEntries."""
+
+
+NO_OPTIONS = ClusterOptions()
+
+
+def begin_request(
+    servers: Sequence[str], spares: Sequence[str], seed: int, options: ClusterOptions = NO_OPTIONS
+) -> dict[str, Any]:
+    """Return the request that begins a run. The `spares` are not among the first members."""
+    request = {"do": "begin", "servers": [server for server in servers if server not in spares], "seed": seed}
+    if spares:
+        request["spares"] = list(spares)
+    return {**request, **msgspec.to_builtins(options)}
 
 
 class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -29,12 +56,15 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     source: int = BEGIN
     position: int = 0
 
-    # A change makes `member` a voter or a learner, or removes it.
+    # A change makes `member` a voter or a learner, or removes it. A transfer is to `member`.
     member: str | None = None
     to: Membership | None = None
 
     crash_after: int | None = None
     """If set, the server crashes within the step, after this many effects: writes to disk and sent messages."""
+
+    hears_leader: bool = False
+    """Whether the receiver of a vote request has heard from a leader recently (thesis 4.2.3)."""
 
     @property
     def value(self) -> str:
@@ -52,6 +82,12 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
             request["value"] = self.value
         if self.do == "change":
             request |= {"member": self.member, "to": self.to}
+        if self.do == "transfer":
+            request["member"] = self.member
+        if self.do == "read":
+            request["read"] = f"r{self.number}"
+        if self.hears_leader:
+            request["hears_leader"] = True
         if self.crash_after is not None:
             request["crash_after"] = self.crash_after
         return request
@@ -69,7 +105,7 @@ class AdapterResponse(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     unsupported: str | None = None
     implementation: str | None = msgspec.field(default=None, name="peer")
     header: TraceHeader | None = None
-    can: tuple[Literal["crash_after"], ...] = ()
+    can: tuple[Capability, ...] = ()
 
 
 class AdapterError(RaftproofError):

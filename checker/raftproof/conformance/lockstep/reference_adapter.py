@@ -1,127 +1,125 @@
 """An adapter for the reference implementation: `python -m raftproof.conformance.lockstep.reference_adapter`.
 
-It is also an example for other adapters: docs/guides/lockstep.md explains how to write one.
+It is also the template for adapters in Python: docs/guides/lockstep.md explains how to write one.
 """
 
 import argparse
-import json
-import sys
 from collections.abc import Mapping, Sequence
-from typing import Any, NamedTuple
+from functools import partial
+from typing import Any, ClassVar
 
 from raftimpl import trace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
+from raftproof.conformance.kit import Cluster, Host, Json, Server, serve
 from raftproof.errors import RaftproofError
 from raftproof.raft.mutants import MUTANTS
+from raftproof.raft.process import applied_after, saved, whole
 from raftproof.raft.rules import variant_name, variant_named, variant_text
 
 BATCH = 2
 """Maximum number of entries in one AppendEntries: few, so that followers need several messages to catch up."""
 
 
-class Sent(NamedTuple):
-    """A message as the implementation has sent it."""
+class ReferenceServer(Server):
+    """A server of the core. Its state machine is the list of its entries, and so is a snapshot."""
 
-    sender: int
-    to: int
-    message: core.Message
+    header: ClassVar[Mapping[str, str]] = {"network": "duplicating", "configuration_from": "appended"}
+    can = ("run", "crash_after", "pre_vote", "batch", "hears_leader", "learners")
+    left_out = ("ReferenceServer.raft", "ReferenceServer.names")  # they never change
+
+    def __init__(self, variant: type[Raft], host: Host) -> None:
+        super().__init__(host)
+        self.names = [*host.first_members, *host.spares]
+        self.raft = variant(
+            len(host.first_members), host.batch or BATCH, spares=len(host.spares), pre_vote=host.pre_vote
+        )
+        self.disk = core.DurableState()
+
+    # Inputs
+
+    def start(self) -> None:
+        self.server = self.raft.start(self.names.index(self.host.name), self.disk)
+        self.machine = whole(self.disk.log)[: self.server.commit_index]
+
+    def crash(self) -> None:
+        del self.server, self.machine
+
+    def timeout(self) -> None:
+        self._step(core.ElectionTimeout())
+
+    def heartbeat(self) -> None:
+        self._step(core.HeartbeatTimeout())
+
+    def propose(self, value: str) -> None:
+        self._step(core.ClientRequest(value.encode()))
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        self._step(core.Receive(self.names.index(sender), message, self.host.hears_leader))
+
+    def change(self, member: str, to: str) -> None:
+        self._step(core.ClientRequest(None, core.Change(self.names.index(member), core.Membership(to))))
+
+    def compact(self) -> None:
+        if self.machine:
+            self._step(core.Compact(len(self.machine), saved(self.machine)))
+
+    def read(self, name: str) -> None:
+        self._step(core.ReadRequest(int(name.removeprefix("r"))))
+
+    def transfer(self, member: str) -> None:
+        target = self.names.index(member)
+        if target in self.raft.configuration(self.server).voters:
+            self._step(core.TransferLeadership(target))
+
+    def check_quorum(self) -> None:
+        self._step(core.CheckQuorum())
+
+    def _step(self, input: core.Input) -> None:
+        self.server, outputs = self.raft.step(self.server, input)
+        for output in outputs:
+            match output:
+                case core.Persist() if self.host.may_write():
+                    self.disk = persisted(self.disk, output)
+                case core.Send():
+                    self.host.send(self.names[output.to], output.message)
+                case core.Apply() | core.Restore():
+                    self.machine = applied_after(self.machine, [output])
+                case core.ReadReady():
+                    self.host.answer(f"r{output.request_id}", len(self.machine))
+
+    # Observations
+
+    def state(self) -> Json:
+        return trace.state_record(self.names, self.server)
+
+    def log(self) -> Sequence[Json]:
+        return [trace.entry_record(self.names, entry) for entry in whole(self.server.log)]
+
+    def applied(self) -> Sequence[Json]:
+        return [trace.entry_record(self.names, entry) for entry in self.machine]
+
+    def describe(self, message: Any) -> Json:
+        kind, fields = trace.message_fields(self.names, message)
+        return {"type": kind, "term": message.term} | fields
 
 
-class ReferenceAdapter:
-    """A cluster of the reference implementation that executes requests."""
+class ReferenceAdapter(Cluster):
+    """The adapter of the reference implementation, or of other rules, in this process."""
 
     def __init__(self, variant: type[Raft] = Raft, name: str = "raftimpl") -> None:
-        self.name = name
-        self._variant = variant
-
-    def ask(self, request: Mapping[str, Any]) -> dict[str, Any]:
-        """Execute a request; return the steps of the servers."""
-        if request["do"] == "begin":
-            return self._begin(request["servers"], request.get("spares", ()))
-        try:
-            return {"steps": self._do(request)}
-        except Exception as error:  # any exception is a failure of the implementation
-            return {"error": f"{type(error).__name__}: {error}"}
-
-    def _begin(self, members: Sequence[str], spares: Sequence[str]) -> dict[str, Any]:
-        names = [*members, *spares]
-        self._names = names
-        self._raft = self._variant(len(members), BATCH, spares=len(spares))
-        self._messages: list[Sent] = []  # the id of a message is its position here
-        self._disks = [core.DurableState() for _ in names]
-        self._servers = [self._raft.start(server) for server in range(len(names))]
-        return {
-            "peer": self.name,
-            "header": trace.header(members, source=self.name),
-            "can": ["crash_after"],
-            "steps": [trace.start_record(names, server) for server in self._servers],
-        }
-
-    def _do(self, request: Mapping[str, Any]) -> list[dict[str, Any]]:
-        if request["do"] == "deliver":
-            sender, to, message = self._messages[request["message"]]
-            return self._step(to, core.Receive(sender, message), request)
-        server = self._names.index(request["server"])
-        match request["do"]:
-            case "timeout":
-                return self._step(server, core.ElectionTimeout(), request)
-            case "heartbeat":
-                return self._step(server, core.HeartbeatTimeout(), request)
-            case "propose":
-                return self._step(server, core.ClientRequest(request["value"].encode()), request)
-            case "change":
-                change = core.Change(self._names.index(request["member"]), core.Membership(request["to"]))
-                return self._step(server, core.ClientRequest(None, change), request)
-            case "restart":
-                return [self._restart(server)]
-        return []  # a crash: its volatile state is dropped at the restart
-
-    def _step(self, server: int, input: core.Input, request: Mapping[str, Any]) -> list[dict[str, Any]]:
-        """Execute a step of a server, with all outputs or only those before the crash."""
-        before = self._servers[server]
-        after, outputs = self._raft.step(before, input)
-        crash_after = request.get("crash_after")
-        done = outputs if crash_after is None else outputs[:crash_after]
-        for output in done:
-            if isinstance(output, core.Persist):
-                self._disks[server] = persisted(self._disks[server], output)
-        if done == outputs:
-            return self._record(before, input, after, done)
-        known = trace.known_of_torn_step(before, after, self._disks[server], done)
-        return self._record(before, input if known is after else None, known, done)
-
-    def _record(
-        self, before: core.ServerState, input: core.Input | None, after: core.ServerState, done: Sequence[core.Output]
-    ) -> list[dict[str, Any]]:
-        """Keep the new state and the sent messages; return the record of the step, if anything has happened."""
-        self._servers[before.id] = after
-        if after == before and not done:
-            return []
-        record = trace.step_record(self._names, before, input, after, done)
-        sends = [output for output in done if isinstance(output, core.Send)]
-        for sent, message in zip(sends, record["sends"], strict=True):
-            message["id"] = len(self._messages)
-            self._messages.append(Sent(before.id, sent.to, sent.message))
-        return [record]
-
-    def _restart(self, server: int) -> dict[str, Any]:
-        known = self._servers[server].log
-        self._servers[server] = self._raft.start(server, self._disks[server])
-        return trace.start_record(self._names, self._servers[server], known)
+        super().__init__(name, partial(ReferenceServer, variant))
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(description="Adapter for the reference implementation in lockstep.")
+    parser = argparse.ArgumentParser(description="Adapter for the reference implementation.")
     parser.add_argument("--mutant", choices=MUTANTS, help="use the rules of this broken variant")
     parser.add_argument("--rules", metavar="MODULE:CLASS", help="use this subclass of Raft")
     try:
         name = variant_name(**vars(parser.parse_args()))
     except RaftproofError as error:
         parser.error(str(error))
-    adapter = ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}")
-    for line in sys.stdin:
-        print(json.dumps(adapter.ask(json.loads(line))), flush=True)
+    serve(ReferenceAdapter(variant_named(name), f"raftimpl{variant_text(name)}"))
 
 
 if __name__ == "__main__":

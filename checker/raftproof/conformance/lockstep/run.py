@@ -1,25 +1,32 @@
 """One run of an adapter: it begins with empty disks, and every step is judged."""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import get_args
 
 from msgspec.structs import replace
 
+from raftproof.conformance.errors import MalformedStepError
 from raftproof.conformance.lockstep.activity import Activity
 from raftproof.conformance.lockstep.descriptions import describe_event, describe_result
 from raftproof.conformance.lockstep.protocol import (
     BEGIN,
+    NO_OPTIONS,
     Adapter,
     AdapterError,
+    AdapterResponse,
+    ClusterOptions,
     EventKind,
     LockstepEvent,
+    OptionalKind,
     StoppedError,
     ask_adapter,
+    begin_request,
 )
 from raftproof.conformance.lockstep.sent_messages import SentMessage, SentMessages
-from raftproof.conformance.trace.validator import MalformedStepError, TraceValidator, without_id
+from raftproof.conformance.trace.validator import TraceValidator, without_id
 from raftproof.judgement import Rejection
 from raftproof.model import Network
-from raftproof.refinement.steps import TraceHeader, TraceState, TraceStep
+from raftproof.refinement.steps import Message, TraceHeader, TraceState, TraceStep
 from raftspec import properties
 
 SPONTANEOUS = ("timeout", "heartbeat", "other")
@@ -31,6 +38,10 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "heartbeat": SPONTANEOUS,
     "propose": ("propose", *SPONTANEOUS),
     "change": ("propose", *SPONTANEOUS),
+    "read": ("read", *SPONTANEOUS),
+    "compact": ("compact", *SPONTANEOUS),
+    "transfer": ("transfer", *SPONTANEOUS),
+    "check_quorum": ("check_quorum", *SPONTANEOUS),
     "deliver": ("receive", *SPONTANEOUS),
     "crash": (),
     "restart": ("start", *SPONTANEOUS),
@@ -65,8 +76,10 @@ class LockstepRun:
         spares: Sequence[str] = (),
         allow: Collection[str] = (),
         strict: bool = False,
+        options: ClusterOptions = NO_OPTIONS,
     ) -> None:
         self._adapter = adapter
+        self.options = options
         self.seed = seed
         self.servers = tuple(servers)
         self.spares = tuple(spares)
@@ -81,22 +94,17 @@ class LockstepRun:
         self.rejection: Rejection | None = None
         self.requests = 0
         self._ids: set[str | int] = set()
-        begin = {"do": "begin", "servers": [server for server in servers if server not in spares], "seed": seed}
-        if spares:
-            begin["spares"] = list(spares)
-        try:
-            response = ask_adapter(adapter, begin)
-        except StoppedError as error:
-            raise AdapterError(str(error)) from error
-        if response.header is None or response.steps is None:
-            raise AdapterError(f"{adapter.name} cannot begin a run: {response.error or response.unsupported}")
+        response = begin_run(adapter, servers, spares, seed, options)
+        assert response.header is not None
         self.header: TraceHeader = response.header
         self.implementation = response.implementation or ""
         self.network: Network = Network(network or self.header.network)
-        self.can_crash_within = "crash_after" in response.can
+        self.can = frozenset(response.can)
+        self.can_crash_within = "crash_after" in self.can
+        self._undeclared = set(get_args(OptionalKind)) - self.can
         self.validator = TraceValidator(self.header, self.network, allow=allow, strict=strict)
         self.messages = SentMessages(self.network)
-        self._judge_steps(LockstepEvent(BEGIN, "restart", ""), response.steps)
+        self._judge_steps(LockstepEvent(BEGIN, "restart", ""), response.steps or ())
         if self.rejection is None and sorted(self.states) != sorted(self.servers):
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
 
@@ -125,6 +133,8 @@ class LockstepRun:
         sent = self.messages.find(event) if event.do == "deliver" else None
         if not self._is_possible(event, sent):
             return False
+        if event.hears_leader and "hears_leader" not in self.can:
+            event = replace(event, hears_leader=False)
         if event.crash_after is not None and "crash" in self.unsupported:
             event = replace(event, crash_after=None)
         self.events.append(event)
@@ -140,7 +150,7 @@ class LockstepRun:
         return len(self.trace) > before or self.rejection is not None or event.do in ("crash", "restart")
 
     def _is_possible(self, event: LockstepEvent, sent: SentMessage | None) -> bool:
-        if event.do in self.unsupported or (event.do == "deliver" and sent is None):
+        if event.do in self.unsupported or event.do in self._undeclared or (event.do == "deliver" and sent is None):
             return False
         is_down = event.server in self.down
         return is_down if event.do == "restart" else not is_down
@@ -179,7 +189,7 @@ class LockstepRun:
         """Judge steps. Raises AdapterError, not a rejection, for steps that do not belong to the request."""
         messages = tuple(message for step in steps for message in step.sends)
         try:
-            for fault in mismatches(event, steps, sent):
+            for fault in mismatches(event, steps, sent.message if sent else None):
                 raise MalformedStepError(fault)
             for message in messages:
                 if message.id is None:
@@ -201,11 +211,26 @@ class LockstepRun:
         self.messages.send(event.number, messages)
 
 
+def begin_run(
+    adapter: Adapter, servers: Sequence[str], spares: Sequence[str], seed: int, options: ClusterOptions
+) -> AdapterResponse:
+    """Send "begin"; return a response with a header. Raises AdapterError, also if the adapter lacks PreVote."""
+    try:
+        response = ask_adapter(adapter, begin_request(servers, spares, seed, options))
+    except StoppedError as error:
+        raise AdapterError(str(error)) from error
+    if response.header is None:
+        raise AdapterError(f"{adapter.name} cannot begin a run: {response.error or response.unsupported}")
+    if options.pre_vote and "pre_vote" not in response.can:
+        raise AdapterError(f'{adapter.name} cannot begin a run with PreVote: expected "pre_vote" in "can"')
+    return response
+
+
 def request_name(event: LockstepEvent) -> str:
     return "begin" if event.number == BEGIN else event.do
 
 
-def mismatches(event: LockstepEvent, steps: tuple[TraceStep, ...], sent: SentMessage | None) -> Iterator[str]:
+def mismatches(event: LockstepEvent, steps: tuple[TraceStep, ...], delivered: Message | None) -> Iterator[str]:
     """Yield the differences between a request and the steps in its response."""
     do = request_name(event)
     for step in steps:
@@ -214,7 +239,9 @@ def mismatches(event: LockstepEvent, steps: tuple[TraceStep, ...], sent: SentMes
         if step.event not in ALLOWED_STEPS[do]:
             yield f'unexpected step "{step.event}"'
     received = [without_id(step.message) for step in steps if step.message is not None]
-    if sent is not None and received and received != [without_id(sent.message)]:
+    if delivered is not None and received and received != [without_id(delivered)]:
         yield "the received message is not the delivered one"
+    if any(step.read not in (None, event.request().get("read")) for step in steps):
+        yield "the read is not the requested one"
     if do == "restart" and [step.event for step in steps].count("start") != 1:
         yield 'expected a step "start", and only one'

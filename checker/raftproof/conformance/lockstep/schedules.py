@@ -7,7 +7,7 @@ from pathlib import Path
 import msgspec
 
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep.protocol import AdapterError, LockstepEvent
+from raftproof.conformance.lockstep.protocol import NO_OPTIONS, AdapterError, ClusterOptions, LockstepEvent
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.engine.shrinking import shrink
 from raftproof.errors import FormatError, UsageError
@@ -101,6 +101,7 @@ class SavedSchedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     header: TraceHeader
     trace: tuple[TraceStep, ...]
     spares: tuple[str, ...] = ()
+    options: ClusterOptions = NO_OPTIONS
 
 
 def schedule_of(run: LockstepRun) -> SavedSchedule:
@@ -118,6 +119,7 @@ def schedule_of(run: LockstepRun) -> SavedSchedule:
         header=run.header,
         trace=tuple(run.trace),
         spares=run.spares,
+        options=run.options,
     )
 
 

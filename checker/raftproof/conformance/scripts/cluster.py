@@ -9,10 +9,11 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
 from typing import Any
 
-from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
-from raftproof.conformance.lockstep.protocol import Adapter, AdapterError, StoppedError, ask_adapter
-from raftproof.conformance.trace.validator import MalformedStepError, TraceValidator
+from raftproof.conformance.lockstep.protocol import NO_OPTIONS, Adapter, AdapterError, StoppedError, ask_adapter
+from raftproof.conformance.lockstep.run import begin_run
+from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.judgement import Rejection
 from raftproof.refinement.steps import Message, TracedEntry, TraceState, TraceStep
 
@@ -67,16 +68,12 @@ class ScriptedCluster:
         self.notes: dict[str, tuple[str, ...]] = {}
         """The texts of `note`, each with the state of every server at that moment."""
 
-        begin = {"do": "begin", "servers": list(servers), "seed": 1}
-        if spares:
-            begin["spares"] = list(spares)
-        response = ask_adapter(adapter, begin)
-        if response.header is None or response.steps is None:
-            raise AdapterError(f"{adapter.name} cannot begin a run: {response.error or response.unsupported}")
+        response = begin_run(adapter, servers, spares, 1, NO_OPTIONS)
+        assert response.header is not None
         self.implementation = response.implementation
         self.validator = TraceValidator(response.header, allow=allow, strict=strict)
         self._is_judged = judged
-        self._record(response.steps)
+        self._record(response.steps or ())
         if self.states.keys() != self.logs.keys():
             raise AdapterError(f"{adapter.name}: invalid response to begin: expected one start of each server")
 

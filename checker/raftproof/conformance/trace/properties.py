@@ -15,7 +15,7 @@ from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.network import MAX_REMEMBERED
 from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Refused
-from raftproof.refinement.log import Log
+from raftproof.refinement.log import Log, LogEntry
 from raftproof.refinement.server import Server, TermIndex
 from raftspec import properties
 
@@ -55,6 +55,15 @@ class EntryId(NamedTuple):
 NOTHING_ACKNOWLEDGED = Acknowledged(term=0, last=0, log=Log())
 
 
+class Promises(NamedTuple):
+    """The facts about a server's past to which its later steps are held."""
+
+    vote: Vote | None = None
+    acknowledged: Acknowledged = NOTHING_ACKNOWLEDGED
+    must_keep: int = 0
+    applied: int = 0
+
+
 class SafetyProperties:
     """Remembers the facts that a cluster has shown. Methods raise Refused if a step violates a property."""
 
@@ -68,6 +77,8 @@ class SafetyProperties:
         """The highest commit index, and the term in which the server first had it."""
         self._must_keep: dict[str, int] = {}
         """The entries up to this index were committed. A restart may lower the commit index, but must keep them."""
+        self._applied: dict[str, int] = {}
+        """The number of entries in the state machine."""
 
         # Of the whole cluster
         self._leaders: dict[int, str] = {}
@@ -78,6 +89,18 @@ class SafetyProperties:
         self._data = OrderedDict[EntryId, str]()
         self._highest_forgotten = 0
         """The highest index whose data was dropped from `_data`."""
+
+    def promises_of(self, server: str) -> Promises:
+        acknowledged = self._acknowledged.get(server, NOTHING_ACKNOWLEDGED)
+        return Promises(self._votes.get(server), acknowledged, self._must_keep.get(server, 0), self.applied_by(server))
+
+    def hold_to(self, server: str, promises: Promises) -> None:
+        """Take over the promises of a server, whose earlier steps were judged elsewhere."""
+        if promises.vote is not None:
+            self._votes[server] = promises.vote
+        self._acknowledged[server] = promises.acknowledged
+        self._must_keep[server] = promises.must_keep
+        self._applied[server] = promises.applied
 
     def check(
         self, server: str, before: Server, after: Server, sends: Sequence[msg.Message] = (), *, starts: bool = False
@@ -223,6 +246,39 @@ class SafetyProperties:
                 )
                 raise violation(properties.LEADER_COMPLETENESS, reason)
 
+    # The state machine
+
+    def applied_by(self, server: str) -> int:
+        return self._applied.get(server, 0)
+
+    def check_applied(self, step: msg.TraceStep, after: Server) -> None:
+        """Check that a state machine gets committed entries of its server's log, in order and each once."""
+        starts = step.event == "start"
+        if starts:
+            self._applied[step.server] = 0
+        if step.applied is None:
+            return
+        had = self.applied_by(step.server)
+        keep = step.applied.keep
+        last = keep + len(step.applied.entries)
+        may_restore = starts or isinstance(step.message, msg.InstallSnapshot)
+        if keep < had or (keep > had and not may_restore):
+            reason = f"the state machine has {had} entries, but goes on after entry {keep}"
+            raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        if last > after.commit_index:
+            reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
+            raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
+        for index, entry in enumerate(step.applied.entries, keep + 1):
+            logged = after.log.entry(index)
+            if LogEntry(entry.term, entry.configuration) != logged:
+                reason = f"at {index}, it applies {LogEntry(entry.term, entry.configuration)}, but its log has {logged}"
+                raise violation(properties.STATE_MACHINE_SAFETY, reason)
+            data = self._data_of(EntryId(index, entry.term))
+            if entry.data != data:
+                reason = f"at {index}, it applies {entry.data!r}, but its log has {data!r}"
+                raise violation(properties.STATE_MACHINE_SAFETY, reason)
+        self._applied[step.server] = last
+
     # The content of entries
 
     def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
@@ -236,13 +292,18 @@ class SafetyProperties:
             if entry.data is not None:
                 self._check_data(entry_id, entry.data)
 
-    def _check_data(self, entry: EntryId, data: str) -> None:
+    def _data_of(self, entry: EntryId) -> str | None:
         if entry not in self._data and entry.at <= self._highest_forgotten:
             raise InconclusiveError(
                 f"entry {entry.at} is unknown, or was forgotten after {MAX_REMEMBERED:,} other entries"
             )
-        known = self._data.setdefault(entry, data)
-        if known != data:
+        return self._data.get(entry)
+
+    def _check_data(self, entry: EntryId, data: str) -> None:
+        known = self._data_of(entry)
+        if known is None:
+            self._data[entry] = data
+        elif known != data:
             reason = f"entry {entry.at} of term {entry.term} is {data!r}, but was {known!r}"
             raise violation(properties.LOG_MATCHING, reason)
         if len(self._data) > MAX_REMEMBERED:

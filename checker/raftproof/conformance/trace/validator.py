@@ -16,13 +16,14 @@ from typing import Any, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.trace.conditions import allowed_conditions, condition_of
 from raftproof.conformance.trace.formats import format_of, require_no_history
 from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.conformance.trace.observed import ObservedStep
 from raftproof.conformance.trace.properties import SafetyProperties, check_installed
-from raftproof.errors import FormatError, RaftproofError
+from raftproof.conformance.trace.reads import LinearizableReads
+from raftproof.errors import FormatError
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
 from raftproof.model import Network
@@ -37,10 +38,6 @@ HEADER = msgspec.json.Decoder(msg.TraceHeader)
 STEP = msgspec.json.Decoder(msg.TraceStep)
 
 NO_MEMBERS = msg.TraceConfiguration()
-
-
-class MalformedStepError(RaftproofError):
-    """Raised for a step that contradicts itself: an error of the recording, not of the implementation."""
 
 
 class ReportedMatches(NamedTuple):
@@ -84,6 +81,7 @@ class TraceValidator:
         self._initial = Server(configuration=members, configurations=(AppliedConfiguration(0, members),))
         self._matches: dict[str, ReportedMatches] = {}
         self._properties = SafetyProperties()
+        self._reads = LinearizableReads()
         self._action_counts: Counter[str] = Counter()
         self._allowed = allowed_conditions(allow)
         self._is_strict = strict
@@ -155,6 +153,8 @@ class TraceValidator:
         self._properties.check(step.server, known, after, step.sends, starts=step.event == "start")
         if isinstance(step.message, msg.InstallSnapshot):
             check_installed(step.message, known, after, step.state.configuration)
+        self._properties.check_applied(step, after)
+        self._check_reads(step)
         for message in step.sends:
             self._send(message, after)
         self._servers[step.server] = after
@@ -177,6 +177,9 @@ class TraceValidator:
         for message in step.sends:
             check_sent(sequence, message)
         return sequence
+
+    def _check_reads(self, step: msg.TraceStep) -> None:
+        self._reads.check(step, self._properties.applied_by(step.server))
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
         """Return the step with the first members if a server that joins does not know any yet.
@@ -226,6 +229,8 @@ class TraceValidator:
             self._actions.add_server(server)
         if (step.event == "receive") != (step.message is not None):
             raise MalformedStepError('a step must have a message if, and only if, its event is "receive"')
+        if (step.event == "read") != (step.read is not None):
+            raise MalformedStepError('a step must have the field "read" if, and only if, its event is "read"')
         if step.message is not None and step.message.to != step.server:
             raise MalformedStepError(f"{step.server} receives a message for {step.message.to}")
         for message in step.sends:

@@ -194,7 +194,7 @@ class OrderedSet(frozenset[Any]):
 
 def in_reverse(value: Any) -> Any:
     """Return an equal value whose sets iterate in the opposite order."""
-    if type(value) in ATOMS:
+    if type(value) in ATOMS or equals_only_itself(value):
         return value
     if isinstance(value, frozenset):
         return OrderedSet([*map(in_reverse, value)][::-1]) if len(value) > 1 else value
@@ -224,8 +224,11 @@ def contents_of(state: Any) -> tuple[int, str]:
 
     The hash is enough, unless the state is an object that equals only itself.
     """
-    is_only_itself = getattr(type(state), "__eq__", None) is object.__eq__
-    return hash(state), repr(getattr(state, "__dict__", "")) if is_only_itself else ""
+    return hash(state), repr(getattr(state, "__dict__", "")) if equals_only_itself(state) else ""
+
+
+def equals_only_itself(value: Any) -> bool:
+    return getattr(type(value), "__eq__", None) is object.__eq__
 
 
 def text_of(answer: Answer) -> str:

@@ -21,6 +21,8 @@ from raftproof.report.svg import svg
 from raftproof.report.web.page import Page, html
 from raftproof.version import __version__
 
+SUITE_BOUNDS = "those of each exploration above (--list has them in full)"
+
 
 class SavedCounterexample(NamedTuple):
     """A counterexample as JSON values, and the file to replay, if it was saved."""
@@ -51,7 +53,7 @@ def result_report(
 
     document = result_document(result, RaftLabels(), saved.document if saved else None)
     document["mutant"] = variant
-    words = bounds.in_words() if bounds else "those of each exploration above (--list has them in full)"
+    words = bounds.in_words() if bounds else SUITE_BOUNDS
     lines = [result_text(result, words + variant_text(variant))]
     if coverage:
         document["coverage"] = coverage_document(coverage)

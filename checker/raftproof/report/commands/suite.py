@@ -1,5 +1,6 @@
 """The report of `raftproof check` without bounds: a line for each exploration of the suite."""
 
+import shlex
 from collections.abc import Sequence
 from typing import Any
 
@@ -14,13 +15,14 @@ from raftproof.wording import counted
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
 
-def suite_as_commands(suite: Sequence[Exploration]) -> str:
-    """Return a shell script with one command for each exploration."""
+def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = ()) -> str:
+    """Return a shell script with one command for each exploration, with these further options."""
+    command = shlex.join(["raftproof", "check", *options, "--mode", "merging"])
     lines = []
     for exploration in suite:
         also = "".join(f", also --property {name}" for name in exploration.also)
         lines.append(f"# {exploration.name}{also}")
-        lines.append(f"raftproof check --mode merging {exploration.bounds.as_options()}")
+        lines.append(f"{command} {exploration.bounds.as_options()}")
     return "\n".join(lines)
 
 
@@ -46,6 +48,11 @@ def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
     """Return each exploration as JSON values, in the order of the suite."""
     documents = []
     for name, result in results.by_name.items():
-        document = result_document(without_difference_witness(result), RaftLabels()) if result else None
+        document = None
+        if result:
+            # A library's counterexample has no steps of its own. The document of the whole suite has its schedule.
+            found = result.counterexample
+            named = {"violated": found.violated} if found and not found.states else None
+            document = result_document(without_difference_witness(result), RaftLabels(), named)
         documents.append({"name": name, "result": document})
     return documents

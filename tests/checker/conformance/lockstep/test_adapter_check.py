@@ -6,7 +6,6 @@ from typing import Any
 
 import pytest
 
-from raftimpl import trace
 from raftimpl.core.types import DurableState
 from raftproof.cli.main import main
 from raftproof.conformance.errors import InconclusiveError
@@ -62,11 +61,10 @@ class Mistaken(ReferenceAdapter):
                 if request["message"] in self.delivered:
                     return {"steps": []}
                 self.delivered.add(request["message"])
-            case "keeps the server", "restart":
-                server = self._servers[int(request["server"]) - 1]
-                return {"steps": [trace.start_record(self._names, server, server.log)]}
+            case "keeps the server", "crash":
+                vars(self.members[request["server"]].server).update(crash=lambda: None, start=lambda: None)
             case "loses the disk", "crash":
-                self._disks[int(request["server"]) - 1] = DurableState()
+                self.members[request["server"]].server.disk = DurableState()
             case "keeps unsynced data", _ if request.get("crash_after") == 0:
                 request["crash_after"] = 1
             case "sends after the crash", _ if request.get("crash_after"):

@@ -27,7 +27,7 @@ NOT_EXERCISED = [
     and name not in OF_READS
     and (mutant.bounds.compactions or mutant.bounds.quorum_timeouts or mutant.bounds.pre_vote)
 ]
-"""Nothing in the protocol asks a server to compact its log or to step aside, or says that it hears a leader."""
+"""No random request asks a server to compact its log or to step aside, or says that it hears a leader."""
 
 UNSEEN = ["count-learners"]
 """Not found with seed 1, but with others."""
@@ -112,6 +112,6 @@ def test_the_document_has_the_table() -> None:
         assert int(row[1]) <= found.max_requests, name
         assert int(row[2]) <= found.max_shortest, name
     for name in INVISIBLE:
-        assert f"| `{name}` | not seen: {MUTANTS[name].invisible or 'the protocol has no reads'} |" in text, name
+        assert f"| `{name}` | not seen: {MUTANTS[name].invisible or 'random runs have no reads'} |" in text, name
     for name in NOT_EXERCISED:
         assert f"| `{name}` | not exercised | | | | |" in text, name

@@ -1,0 +1,282 @@
+package kit
+
+import (
+	"bufio"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"os"
+	"reflect"
+	"runtime"
+	"runtime/debug"
+	"slices"
+)
+
+// Serve responds to the requests on stdin, until it ends. The library's own output goes to stderr.
+func Serve[M any](library Library[M]) {
+	// Each request is short and waits for the last one. More threads, or a small heap, would only cost time.
+	runtime.GOMAXPROCS(1)
+	debug.SetGCPercent(1000)
+	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
+	os.Stdout = os.Stderr
+	c := cluster[M]{library: library, dumper: newDumper(library.LeftOut)}
+	for in.More() {
+		var r request
+		must(in.Decode(&r))
+		must(out.Encode(c.respond(r)))
+	}
+}
+
+type cluster[M any] struct {
+	library  Library[M]
+	dumper   *dumper
+	begun    request
+	names    names
+	members  []*member[M]
+	sent     *messages[M] // in lockstep
+	distinct *messages[M] // in "run"
+}
+
+func (c *cluster[M]) respond(r request) response {
+	switch r.Do {
+	case "begin":
+		return c.begin(r)
+	case "run":
+		return response{Results: c.run(r)}
+	case "deliver":
+		if r.Message < 0 || r.Message >= len(c.sent.all) {
+			return response{Error: fmt.Sprintf("there is no message %d", r.Message)}
+		}
+		return c.members[c.sent.all[r.Message].to-1].respond(r)
+	}
+	if !slices.Contains(c.names, r.Server) {
+		return response{Error: "there is no server " + r.Server}
+	}
+	return c.members[c.names.id(r.Server)-1].respond(r)
+}
+
+func (c *cluster[M]) begin(r request) response {
+	if len(r.Spares) > 0 && !slices.Contains(c.library.Can, "change") {
+		return response{Unsupported: "no membership changes"}
+	}
+	for _, old := range c.members {
+		old.stop()
+	}
+	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
+	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil), ids: map[string]int{}}
+	steps := []step{}
+	for _, name := range c.names {
+		member := c.newMember(name, c.sent)
+		c.members = append(c.members, member)
+		steps = append(steps, member.steps(request{Do: "restart"})...)
+	}
+	first := header{"raftproof/trace/1", r.Servers, c.library.Network, c.library.ConfigurationFrom}
+	return response{Peer: c.library.Name, Header: &first, Can: c.library.Can, Steps: &steps}
+}
+
+func (c *cluster[M]) newMember(name string, sent *messages[M]) *member[M] {
+	host := &Host[M]{
+		ID: c.names.id(name), FirstMembers: c.names.ids(c.begun.Servers), Spares: c.names.ids(c.begun.Spares),
+		PreVote: c.begun.PreVote, Batch: c.begun.Batch,
+	}
+	return &member[M]{server: c.library.New(host), host: host, names: c.names, can: c.library.Can, messages: sent}
+}
+
+// run leads a new server through a history and some inputs. It returns the results of the inputs, up to a failure.
+func (c *cluster[M]) run(r request) (results []response) {
+	m := c.newMember(r.Server, c.distinct)
+	defer m.stop()
+	for _, earlier := range r.History {
+		m.take(earlier)
+		if earlier.CrashAfter != nil {
+			m.stop()
+		}
+	}
+	if m.isUp {
+		m.look()
+	}
+	for _, input := range r.Inputs {
+		result := m.respond(input)
+		if result.Steps == nil {
+			return append(results, result)
+		}
+		dump := c.dumper.text(m.server)
+		hash := sha256.Sum256(dump)
+		result.Hash = hash[:]
+		if r.Dump {
+			result.Dump = slices.Clone(dump)
+		}
+		results = append(results, result)
+	}
+	return results
+}
+
+// messages are the sent messages, by id. With a dumper, equal messages have the same id.
+type messages[M any] struct {
+	all       []envelope[M]
+	described []json.RawMessage
+	dumper    *dumper
+	ids       map[string]int
+}
+
+func (s *messages[M]) add(sent envelope[M], describe func(id int) json.RawMessage) json.RawMessage {
+	id := len(s.all)
+	if s.dumper != nil {
+		text := s.dumper.text(sent)
+		if known, isKnown := s.ids[string(text)]; isKnown {
+			return s.described[known]
+		}
+		s.ids[string(text)] = id
+	}
+	s.all, s.described = append(s.all, sent), append(s.described, describe(id))
+	return s.described[id]
+}
+
+// A member is a server, and what raftproof knows of it.
+type member[M any] struct {
+	server   Server[M]
+	host     *Host[M]
+	names    names
+	can      []string
+	messages *messages[M]
+	isUp     bool
+
+	state        State
+	log, applied []Entry
+}
+
+var events = map[string]string{
+	"restart": "start", "deliver": "receive", "timeout": "timeout", "heartbeat": "heartbeat", "propose": "propose",
+	"change": "propose", "read": "read", "compact": "compact", "transfer": "transfer", "check_quorum": "check_quorum",
+	"crash": "",
+}
+
+var optional = []string{"change", "read", "compact", "transfer", "check_quorum"}
+
+func (m *member[M]) respond(r request) (result response) {
+	defer func() {
+		if failure := recover(); failure != nil {
+			result = response{Error: fmt.Sprint(failure)}
+		}
+	}()
+	if _, isKnown := events[r.Do]; !isKnown || (slices.Contains(optional, r.Do) && !slices.Contains(m.can, r.Do)) {
+		return response{Unsupported: "this adapter does not know " + r.Do}
+	}
+	steps := m.steps(r)
+	return response{Steps: &steps}
+}
+
+// take gives the server the input of a request.
+func (m *member[M]) take(r request) {
+	m.host.prepare(r)
+	switch r.Do {
+	case "restart":
+		m.stop()
+		m.server.Start()
+		m.isUp = true
+	case "crash":
+		m.stop()
+	case "deliver":
+		m.server.Receive(m.messages.all[r.Message].message)
+	case "timeout":
+		m.server.Timeout()
+	case "heartbeat":
+		m.server.Heartbeat()
+	case "propose":
+		m.server.Propose(r.Value)
+	case "change":
+		m.server.(Changer).Change(m.names.id(r.Member), r.To)
+	case "read":
+		m.server.(Reader).Read(r.Read)
+	case "compact":
+		m.server.(Compacter).Compact()
+	case "transfer":
+		m.server.(Transferer).Transfer(m.names.id(r.Member))
+	case "check_quorum":
+		m.server.(QuorumChecker).CheckQuorum()
+	}
+}
+
+func (m *member[M]) stop() {
+	if m.isUp {
+		m.server.Crash()
+	}
+	m.isUp = false
+}
+
+// look takes the present state of the server as known.
+func (m *member[M]) look() {
+	m.state, m.log = m.server.State(), slices.Clone(m.server.Log())
+	if slices.Contains(m.can, "applied") {
+		m.applied = slices.Clone(m.server.(Applier).Applied())
+	}
+}
+
+// steps executes a request.
+func (m *member[M]) steps(r request) []step {
+	if !m.isUp && r.Do != "restart" {
+		return []step{}
+	}
+	m.take(r)
+	if r.CrashAfter != nil {
+		defer m.stop()
+	}
+	switch {
+	case r.Do == "crash":
+		return []step{}
+	case m.host.hasLostWrite && len(m.host.sent) == 0:
+		return m.lostStep()
+	}
+	return m.wholeStep(r)
+}
+
+func (m *member[M]) wholeStep(r request) []step {
+	state, log, applied := m.state, m.log, m.applied
+	if r.Do == "restart" {
+		applied = nil
+	}
+	m.look()
+	s := m.newStep(events[r.Do], log)
+	s.Applied, s.Answers, s.Read = m.names.change(applied, m.applied), m.host.answers, r.Read
+	if r.Do == "deliver" {
+		s.Message = m.messages.described[r.Message]
+	}
+	for _, sent := range m.host.sent {
+		describe := func(id int) json.RawMessage {
+			return m.names.message(id, sent.from, sent.to, m.server.Describe(sent.message))
+		}
+		s.Sends = append(s.Sends, m.messages.add(sent, describe))
+	}
+	isAlwaysShown := s.Event != "timeout" && s.Event != "heartbeat" && s.Event != "propose"
+	hasOutput := s.Log != nil || s.Applied != nil || len(s.Sends) > 0 || len(s.Answers) > 0
+	if isAlwaysShown || hasOutput || !reflect.DeepEqual(state, m.state) {
+		return []step{s}
+	}
+	return []step{}
+}
+
+// lostStep reports a step that no other server has seen, so that only its writes count.
+func (m *member[M]) lostStep() []step {
+	before, log := m.state, m.log
+	m.take(request{Do: "restart"})
+	saved := m.server.State()
+	m.log = slices.Clone(m.server.Log())
+	if saved.Term == before.Term && saved.Vote == before.Vote && m.names.change(log, m.log) == nil {
+		return []step{}
+	}
+	m.state = State{Term: saved.Term, Vote: saved.Vote, Last: saved.Last, Role: "follower", Commit: before.Commit}
+	return []step{m.newStep("other", log)}
+}
+
+func (m *member[M]) newStep(event string, logBefore []Entry) step {
+	return step{
+		Server: m.names.of(m.host.ID), Event: event, State: m.names.state(m.state),
+		Log: m.names.change(logBefore, m.log), Sends: []json.RawMessage{},
+	}
+}
+
+func must(err error) {
+	if err != nil {
+		panic(err)
+	}
+}

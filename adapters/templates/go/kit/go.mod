@@ -1,0 +1,3 @@
+module raftproof/kit
+
+go 1.22

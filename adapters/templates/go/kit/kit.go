@@ -1,0 +1,133 @@
+// Package kit has all of an adapter but the calls of the library: the protocol of docs/guides/lockstep.md, and the hash
+// of a server's state for `raftproof check --adapter`. Implement Server, and call Serve.
+package kit
+
+import "math"
+
+// An ID names a server. The first members are 1, 2 and so on; spares follow. 0 is nobody.
+type ID = uint64
+
+// A Library describes an implementation whose messages have the type M.
+type Library[M any] struct {
+	// Name has the library and its version, for reports.
+	Name string
+	// New returns a server with an empty disk. It does not run yet.
+	New func(*Host[M]) Server[M]
+	// Can lists the capabilities: "run", "crash_after", "pre_vote", "batch", "hears_leader" and "learners", and those
+	// of the interfaces below.
+	Can []string
+	// LeftOut lists the fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
+	LeftOut []string
+	// Network is "duplicating" (the default), "unordered" or "fifo".
+	Network string
+	// ConfigurationFrom is "applied" (the default) or "appended": when a change of the members counts.
+	ConfigurationFrom string
+}
+
+// A Server has a server of the library, its disk and its state machine. It outlives crashes. The hash covers all that
+// it refers to, also in private fields.
+//
+// Each input must let the library finish all its work. A panic means that the library has failed.
+type Server[M any] interface {
+	Start() // from the disk alone, with an empty state machine
+	Crash() // drops all but the disk
+	Timeout()
+	Heartbeat()
+	Propose(value string)
+	Receive(message M)
+
+	State() State
+	Log() []Entry // from index 1 on: let a snapshot have the list of its entries
+	Describe(message M) Message
+}
+
+// These interfaces are optional. Each comment is the capability.
+type (
+	Applier       interface{ Applied() []Entry }            // "applied": all entries of the state machine
+	Changer       interface{ Change(member ID, to string) } // "change": to "voter", "learner" or "removed"
+	Compacter     interface{ Compact() }                    // "compact": replace the applied entries by a snapshot
+	Reader        interface{ Read(name string) }            // "read": ends with Host.Answer; needs "applied"
+	Transferer    interface{ Transfer(to ID) }              // "transfer"
+	QuorumChecker interface{ CheckQuorum() }                // "check_quorum": no quorum has answered for a timeout
+)
+
+// A State is what a server reports of itself. See docs/reference/traces.md for this and the next types.
+type State struct {
+	Term, Commit, Last uint64
+	Vote               ID
+	Role               string        // "follower", "pre-candidate", "candidate" or "leader"
+	Match              map[ID]uint64 // optional, and only on a leader
+	Members            *Members      // optional
+}
+
+// An Entry is an entry of a log. Entries are equal if, and only if, these fields are.
+type Entry struct {
+	Term    uint64
+	Data    string
+	Members *Members // after the change, if the entry is one
+}
+
+// Members are a configuration. Outgoing has the old voters during joint consensus.
+type Members struct{ Voters, Outgoing, Learners []ID }
+
+// A Message describes a message of the library. Any Type that the specification does not know is reported as "Other".
+type Message struct {
+	Type string
+	Term uint64
+	// The last entry of a candidate, the one before Entries, the last one of a snapshot, or one that is known to match.
+	Index, IndexTerm uint64
+	Entries          []Entry
+	Commit           uint64
+	OK               bool     // granted, or success
+	Members          *Members // of a snapshot
+}
+
+// A Host is the surroundings of a server.
+type Host[M any] struct {
+	ID           ID
+	FirstMembers []ID
+	Spares       []ID
+	PreVote      bool // whether the library should use PreVote
+	Batch        int  // the most entries in one AppendEntries; 0 leaves it to the adapter
+	HearsLeader  bool // for the present message: whether the server has heard from a leader recently
+
+	sent         []envelope[M]
+	answers      []answer
+	effectsLeft  int // writes and messages until the crash
+	hasLostWrite bool
+}
+
+type envelope[M any] struct {
+	from, to ID
+	message  M
+}
+
+// MayWrite must be called before each write to the disk, with "crash_after". If it is false, the server has crashed.
+func (h *Host[M]) MayWrite() bool {
+	h.effectsLeft--
+	h.hasLostWrite = h.hasLostWrite || h.effectsLeft < 0
+	return h.effectsLeft >= 0
+}
+
+// Send sends a message. Nothing may change it later: it can be delivered many times.
+func (h *Host[M]) Send(to ID, message M) {
+	h.effectsLeft--
+	if h.effectsLeft >= 0 {
+		h.sent = append(h.sent, envelope[M]{h.ID, to, message})
+	}
+}
+
+// Answer answers a read from a state machine that has this number of entries.
+func (h *Host[M]) Answer(read string, applied uint64) {
+	if h.effectsLeft >= 0 {
+		h.answers = append(h.answers, answer{read, applied})
+	}
+}
+
+// prepare forgets the effects of the last request.
+func (h *Host[M]) prepare(r request) {
+	h.HearsLeader, h.sent, h.answers, h.hasLostWrite, h.effectsLeft = r.HearsLeader, nil, nil, false, math.MaxInt
+	if r.CrashAfter != nil {
+		h.effectsLeft = *r.CrashAfter
+	}
+}

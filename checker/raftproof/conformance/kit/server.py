@@ -1,0 +1,127 @@
+"""The two sides of a server in an adapter: the calls into the library, and the calls out of it."""
+
+import math
+from abc import ABC, abstractmethod
+from collections.abc import Mapping, Sequence
+from typing import Any, ClassVar, NamedTuple
+
+Json = dict[str, Any]
+
+
+class Sent(NamedTuple):
+    """A message of the library."""
+
+    sender: str
+    to: str
+    message: Any
+
+
+class Host:
+    """The surroundings of a server.
+
+    Attributes:
+        name: The name of the server: "1", "2" and so on.
+        first_members: The names of the first voters.
+        spares: The names of the servers that can join.
+        pre_vote: Whether the library should use PreVote.
+        batch: The maximum number of entries in one AppendEntries, or None.
+        hears_leader: Whether the server has heard from a leader recently, for the present message.
+    """
+
+    def __init__(self, name: str, begin: Mapping[str, Any]) -> None:
+        self.name = name
+        self.first_members: Sequence[str] = begin["servers"]
+        self.spares: Sequence[str] = begin.get("spares", ())
+        self.pre_vote: bool = begin.get("pre_vote", False)
+        self.batch: int | None = begin.get("batch")
+        self.prepare({})
+
+    def prepare(self, request: Mapping[str, Any]) -> None:
+        """Forget the effects of the last request. Only the kit calls this."""
+        self.hears_leader: bool = request.get("hears_leader", False)
+        self.sent: list[Sent] = []
+        self.answers: list[Json] = []
+        self.has_lost_write = False
+        self._effects_left: float = request.get("crash_after", math.inf)
+
+    def may_write(self) -> bool:
+        """Call this before each write to the disk, and write only if it is true: the server may have crashed."""
+        self._effects_left -= 1
+        self.has_lost_write |= self._effects_left < 0
+        return self._effects_left >= 0
+
+    def send(self, to: str, message: Any) -> None:
+        """Send a message. Nothing may change it later: it can be delivered many times."""
+        self._effects_left -= 1
+        if self._effects_left >= 0:
+            self.sent.append(Sent(self.name, to, message))
+
+    def answer(self, read: str, applied: int) -> None:
+        """Answer a read from a state machine that has this number of entries."""
+        if self._effects_left >= 0:
+            self.answers.append({"read": read, "applied": applied})
+
+
+class Server(ABC):
+    """A server of a library, with its disk and its state machine. The object outlives crashes.
+
+    Each input must let the library finish all its work. An exception means that the library has failed. The formats of
+    states, entries and messages are those of docs/reference/traces.md.
+
+    For each of these methods that a subclass has, the adapter declares the capability of the same name:
+
+    - `applied()`: return all entries that the state machine has got. Reads need this.
+    - `change(member, to)`: make a server a "voter" or a "learner", or "removed".
+    - `compact()`: replace the applied entries by a snapshot.
+    - `read(name)`: begin a linearizable read, to be ended by `host.answer`.
+    - `transfer(member)`: transfer the leadership.
+    - `check_quorum()`: no quorum has answered for an election timeout.
+    """
+
+    header: ClassVar[Mapping[str, str]] = {}
+    """Further fields of the trace's header: "network" and "configuration_from"."""
+
+    can: ClassVar[Sequence[str]] = ("run",)
+    """Its other capabilities: "run", "learners", and "crash_after", "pre_vote", "batch", "hears_leader" of `Host`."""
+
+    left_out: ClassVar[Sequence[str]] = ()
+    """The fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts."""
+
+    def __init__(self, host: Host) -> None:
+        self.host = host
+
+    @abstractmethod
+    def start(self) -> None:
+        """Create the library's server, and an empty state machine, from the disk alone."""
+
+    @abstractmethod
+    def crash(self) -> None:
+        """Drop all but the disk."""
+
+    @abstractmethod
+    def timeout(self) -> None:
+        """Let the election timer expire."""
+
+    @abstractmethod
+    def heartbeat(self) -> None:
+        """Let the heartbeat timer expire."""
+
+    @abstractmethod
+    def propose(self, value: str) -> None:
+        """Request a write. The library may refuse it."""
+
+    @abstractmethod
+    def receive(self, sender: str, message: Any) -> None:
+        """Deliver a message."""
+
+    @abstractmethod
+    def state(self) -> Json:
+        """Return term, vote, role, commit and last."""
+
+    @abstractmethod
+    def log(self) -> Sequence[Json]:
+        """Return all entries from index 1 on. Let a snapshot have the list of its entries, so that they are known."""
+
+    @abstractmethod
+    def describe(self, message: Any) -> Json:
+        """Return the type, the term and the other fields of a message, without its sender and receiver."""
