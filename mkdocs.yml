@@ -62,6 +62,7 @@ nav:
       - Prove your rules: guides/prove-rules.md
       - Prove a quorum rule: guides/quorums.md
       - Test another Raft, step by step: guides/lockstep.md
+      - Test a Raft with threads: guides/threads.md
       - Model check another Raft: guides/check-library.md
       - Test another Raft with vectors: guides/vectors.md
       - Operate a cluster: guides/operations.md

@@ -16,7 +16,8 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
     name: str
     """The name of the library, as its authors write it."""
-    toolchain: Literal["c", "go", "rust", "java", "node", "python"]
+    toolchain: Literal["c", "go", "go-test", "rust", "java", "node", "python"]
+    """With "go-test", the adapter is a compiled test, which may use testing/synctest."""
     version: str = ""
     """For the list of libraries. The lock file of the toolchain decides which version is built."""
     mode: Literal["lockstep", "trace"] = "lockstep"
@@ -63,6 +64,8 @@ def build_program(folder: Path, description: Description) -> tuple[str, ...]:
             return (str(toolchains.c_program(folder, flags)),)
         case "go":
             return (str(toolchains.go_program(folder, folder.name, command=("build", *flags))),)
+        case "go-test":
+            return (str(toolchains.go_program(folder, folder.name, command=("test", "-c", *flags))),)
         case "rust":
             return (str(toolchains.rust_program(folder, flags)),)
         case "java":
