@@ -25,7 +25,7 @@ FOUND = {
     "overwrite-uncommitted": ([], "No Exception"),
     "no-consistency-check": (["--property", "Log Matching"], "Log Matching"),
     "count-old-refusals": (["--batch", "1"], "Next Index Follows Match Index"),
-    "read-before-own-commit": ([], "Linearizable Reads"),
+    "read-before-own-commit": (["--property", "Linearizable Reads"], "Linearizable Reads"),
 }
 """Mutants that the default walks of seed 1 find, with further options, and what they then violate."""
 
