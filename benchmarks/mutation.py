@@ -190,8 +190,9 @@ class Finding(NamedTuple):
     inputs: Collection[str] = ()
 
     @property
-    def objects(self) -> bool:
-        return self.verdict in ("violated", "error")
+    def is_unsafe(self) -> bool:
+        """A ModelError says only that the checker cannot follow the mutant."""
+        return self.verdict == "violated" or (self.verdict == "error" and not self.reason.startswith("ModelError"))
 
 
 def not_proved(mutation: Mutation) -> list[str]:
@@ -240,7 +241,7 @@ def measure(options: argparse.Namespace, mutation: Mutation) -> dict[str, Any]:
         if options.prove and found.reason in not_proved(mutation):
             found = finding_of(mutation, options.seconds, without=not_proved(mutation))
             row["without_progress"] = found.verdict
-        if options.prove and found.objects:
+        if options.prove and found.is_unsafe:
             row |= {"violates": found.reason, "doubt": first_doubt(found.inputs)}
     return row | {"cpu_s": round(time.process_time(), 1)}
 

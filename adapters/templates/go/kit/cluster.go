@@ -88,6 +88,9 @@ func (c *cluster[M]) run(r request) (results []response) {
 	defer m.stop()
 	for _, earlier := range r.History {
 		m.take(earlier)
+		if m.isUnseen() { // the same inputs to the library as in unseenStep
+			m.take(request{Do: "restart"})
+		}
 		if earlier.CrashAfter != nil {
 			m.stop()
 		}
@@ -224,8 +227,8 @@ func (m *member[M]) steps(r request) []step {
 	switch {
 	case r.Do == "crash":
 		return []step{}
-	case m.host.hasLostWrite && len(m.host.sent) == 0:
-		return m.lostStep()
+	case m.isUnseen():
+		return m.unseenStep(r)
 	}
 	return m.wholeStep(r)
 }
@@ -255,16 +258,29 @@ func (m *member[M]) wholeStep(r request) []step {
 	return []step{}
 }
 
-// lostStep reports a step that no other server has seen, so that only its writes count.
-func (m *member[M]) lostStep() []step {
+func (m *member[M]) isUnseen() bool { return m.host.hasLostWrite && len(m.host.sent) == 0 }
+
+// unseenStep reports a step that has lost a write before it sent anything. So only its earlier writes count.
+func (m *member[M]) unseenStep(r request) []step {
 	before, log := m.state, m.log
+	whole := m.wholeStep(r)
+	inMemory, logInMemory := m.state, m.log
 	m.take(request{Do: "restart"})
 	saved := m.server.State()
 	m.log = slices.Clone(m.server.Log())
-	if saved.Term == before.Term && saved.Vote == before.Vote && m.names.change(log, m.log) == nil {
+	isOnDisk := func(s State, log []Entry) bool {
+		return saved.Term == s.Term && saved.Vote == s.Vote && m.names.change(log, m.log) == nil
+	}
+	switch {
+	case isOnDisk(before, log):
 		return []step{}
+	case isOnDisk(inMemory, logInMemory):
+		return whole
 	}
 	m.state = State{Term: saved.Term, Vote: saved.Vote, Last: saved.Last, Role: "follower", Commit: before.Commit}
+	if saved.Term > before.Term && saved.Vote == m.host.ID {
+		m.state.Role = "candidate"
+	}
 	return []step{m.newStep("other", log)}
 }
 

@@ -263,7 +263,7 @@ def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOp
 
     if bounds is None:
         results = watch_suite(suite.explorations, run, options)
-        result = library_total(results.overall, list(results.by_name.values()))
+        result = library_total(results.overall, results.by_name)
         report = library_report(result, results.violated_bounds, capabilities, suite, library.command, options.save)
         report.document["explorations"] = exploration_documents(results)
     else:

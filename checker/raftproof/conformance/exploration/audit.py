@@ -23,6 +23,7 @@ from raftproof.conformance.exploration.library import (
     too_coarse,
 )
 from raftproof.conformance.lockstep.descriptions import describe_result
+from raftproof.raft.properties.views import is_leader
 from raftproof.refinement.steps import Other
 
 WALK_MOVES = 16
@@ -30,6 +31,9 @@ WALK_MOVES = 16
 MIN_AUDITED = 30_000
 MAX_AUDITED_PER_CALL = 20
 """The audit repeats as many moves as the search has asked for. After a small search it repeats more, within these."""
+
+MAX_EXECUTED_PER_AUDITED = 3
+"""A move after the first history of its state does not count. In a tiny search, most states have no other."""
 
 REPLAY_INTERVAL = 64
 """Up to this number, each new state is replayed at once. Later, one of this many is."""
@@ -58,16 +62,18 @@ def audit(library: Library) -> int:
     # Most moves have no effect. Each distinct outcome gets the same chance, so that walks get somewhere.
     groups = cache(moves_by_outcome)
     compared = 0
-    while starts and compared < wanted:
+    executed = 0
+    while starts and compared < wanted and executed < MAX_EXECUTED_PER_AUDITED * wanted:
         start = choice(starts)
         state: LibraryState | None = start
         walk: list[Move] = []
         while state is not None and groups(state) and len(walk) < WALK_MOVES:
+            compared += state.history != (*start.history, *walk)
             outcome, moves = choice(groups(state))
             walk.append(choice(moves))
             state = outcome.state
         verify(library, start, walk)
-        compared += max(1, len(walk))
+        executed += max(1, len(walk))
     return compared
 
 
@@ -130,7 +136,11 @@ class NewStateTests:
         for length in range(1, MAX_CYCLE_MOVES + 1):
             cycle = state.history[-length:]
             is_repeated = state.history[-length * SUSPECT_CYCLES :] == cycle * SUSPECT_CYCLES
-            if is_repeated and all(map(is_unlimited, cycle)) and (state.view, cycle) not in self._finite:
+            if (
+                is_repeated
+                and all(is_unlimited(move, state) for move in cycle)
+                and (state.view, cycle) not in self._finite
+            ):
                 self._require_finite(state, cycle)
                 self._finite.add((state.view, cycle))
 
@@ -148,11 +158,11 @@ class NewStateTests:
             raise DoubtError("the state of a server grows without end", lines)
 
 
-def is_unlimited(move: Move) -> bool:
-    """Return whether no bound counts a move. Messages of the type Other may be the requests of clients."""
-    if move.event.crash_after is not None:
+def is_unlimited(move: Move, state: LibraryState) -> bool:
+    """Return whether no bound counts a move. At a leader, a message of the type Other may be a client's request."""
+    if move.event.crash_after is not None or (isinstance(move.message, Other) and is_leader(state.view.node)):
         return False
-    return move.event.do == "timeout" or not (move.message is None or isinstance(move.message, Other))
+    return move.event.do in ("timeout", "deliver")
 
 
 def require_repeatable(library: Library, server: str, history: Sequence[Move]) -> None:

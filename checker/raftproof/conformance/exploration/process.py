@@ -17,20 +17,25 @@ from raftproof.conformance.exploration.views import View
 from raftproof.conformance.lockstep.protocol import AdapterError, EventKind, LockstepEvent, Membership
 from raftproof.conformance.lockstep.run import mismatches
 from raftproof.conformance.trace.alone import Past, ServerJudge
-from raftproof.model import DEFER, Deferral, Deliver, Send, Step
+from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import CrashWithin, command, members_in
+from raftproof.raft.process import CrashWithin, Node, command, members_in
 from raftproof.raft.properties.views import is_leader
 from raftproof.raft.system import NOTHING, AppliedAt, Committed, Notice, ReadAnswer
 from raftproof.refinement import steps as msg
 from raftproof.refinement.actions import Refused
-from raftproof.refinement.inference import Content, is_refusal
+from raftproof.refinement.inference import PRE_VOTES, Content
 from raftspec import properties
 
 LibraryInput = LockstepEvent | CrashWithin | Deliver
 
+CLIENT_REQUESTS = ("propose", "read")
+
 FIRST_WRITES = 10_000
 """Plus a term: the number of the write that stands in for a no-op. It is above the numbers of all other writes."""
+
+MAX_WRITES = 4
+"""A crash within a step comes after at most this many writes, and a message to each other server."""
 
 
 def event(do: EventKind, number: int = 0, member: str | None = None, to: Membership | None = None) -> LockstepEvent:
@@ -73,12 +78,23 @@ class LibraryMessage:
     shown: msg.Message
     content: Content
     hears_leader: bool
+    forwards: EventKind | None
+    """The kind of the client's request that it forwards to a leader, if it does."""
     way: Way
     position: int
     """Its position among the messages that its first step sent to the same receiver."""
 
     def __repr__(self) -> str:
         return str(self.shown)
+
+
+class Circumstances(NamedTuple):
+    """The facts about a move that its steps do not show."""
+
+    forwarded: EventKind | None = None
+    """The kind of the client's request that the delivered message forwards."""
+    leaves_a_trace: bool = True
+    """Whether doing it twice is more than doing it once: the state has changed, or the network counts copies."""
 
 
 class Judged(NamedTuple):
@@ -106,10 +122,11 @@ class LibrarySteps:
         self.judge = ServerJudge(library.header, library.names[bounds.servers :], allow)
         self.failure: Exception | None = None
         self._nodes: dict[tuple[LibraryState, int, int | None], LibraryNode] = {}
-        self._messages: dict[tuple[str | int | None, Content, bool], LibraryMessage] = {}
+        self._messages: dict[tuple[str | int | None, Content, bool, EventKind | None], LibraryMessage] = {}
         self._pasts: dict[Past, Past] = {}
         # Views, pasts and contents are one object for each value, so their ids serve as keys.
-        self._judged: dict[tuple[int, int, Move, Report, int], Judged] = {}
+        self._judged: dict[tuple[int, int, Move, Report, int, Circumstances], Judged] = {}
+        self._counts_copies = bounds.network is not Network.DUPLICATING
         self._tells_hearing = bounds.pre_vote and "hears_leader" in library.can
 
     def start(self, pid: int) -> Step:
@@ -137,12 +154,16 @@ class LibrarySteps:
         yield from (event("propose", number) for number in range(1, bounds.entries + 1))
         if server.role is core.Role.LEADER:
             yield from self._inputs_of_leader(server)
+        if bounds.heartbeats:
+            yield event("heartbeat")
+        if bounds.quorum_timeouts:
+            yield event("check_quorum")
         if bounds.compactions and server.commit_index:
             yield event("compact")
         if bounds.crashes:
             yield event("crash")
         if bounds.torn_steps and node.crash_after is None:
-            yield from map(CrashWithin, range(1, 2 * bounds.servers))
+            yield from map(CrashWithin, range(1, MAX_WRITES + bounds.all_servers))
 
     def _may_campaign(self, pid: int, term: int) -> bool:
         return term <= self.bounds.terms and self.bounds.candidates.get(term, pid) == pid
@@ -153,10 +174,6 @@ class LibrarySteps:
         # The bounds count on a no-op in each term. Where the library appends none, a free write stands in for it.
         if leader.log.last_term != leader.current_term:
             yield event("propose", FIRST_WRITES + leader.current_term)
-        if bounds.heartbeats:
-            yield event("heartbeat")
-        if bounds.quorum_timeouts:
-            yield event("check_quorum")
         for pid, name in enumerate(self.library.names):
             if bounds.transfers and pid in members.voters and pid != leader.id:
                 yield event("transfer", member=name)
@@ -205,28 +222,40 @@ class LibrarySteps:
         state, report, error = outcome
         if state is None or report is None:
             raise ViolationError(f"{properties.NO_PANIC.name}: {error}")
-        if self._is_beyond_bounds(node.state.view, move, report):
+        was = node.state.view.node
+        if self._is_beyond_terms(was.server, report) or (
+            not self.bounds.forwarding and only_forwards(move, was, report)
+        ):
             return DEFER
-        if state is node.state and len(move.requests) == 1 and says_nothing(report):
+        if state is node.state and len(move.requests) == 1 and not has_output(report):
             return Step(node) if move.message else DEFER
-        content = input.message.content if isinstance(input, Deliver) else None  # type: ignore[attr-defined]
-        key = (id(node.past), id(node.state.view), move, report, id(content))
+        received: LibraryMessage | None = input.message if isinstance(input, Deliver) else None  # type: ignore[assignment]
+        content = received.content if received else None
+        forwarded = received.forwards if received else None
+        circumstances = Circumstances(forwarded, state is not node.state or self._counts_copies)
+        key = (id(node.past), id(node.state.view), move, report, id(content), circumstances)
         if key not in self._judged:
-            self._judged[key] = self._judge(node, move, report, content)
+            self._judged[key] = self._judge(node, move, report, content, circumstances)
         past, contents, outputs = self._judged[key]
-        return Step(self._node(state, past, way), self._sends(report.sends, contents, way), outputs)
+        forwards = None if is_leader(was) else move.event.do if move.event.do in CLIENT_REQUESTS else forwarded
+        return Step(self._node(state, past, way), self._sends(report.sends, contents, way, forwards), outputs)
 
-    def _is_beyond_bounds(self, before: View, move: Move, report: Report) -> bool:
-        was = before.node.server
+    def _is_beyond_terms(self, before: core.ServerState, report: Report) -> bool:
         for step in report.steps:
             state = step.state
-            campaigns = state.term > was.current_term and state.vote == step.server
-            if state.term > self.bounds.terms or (campaigns and not self._may_campaign(was.id, state.term)):
+            if state.term > self.bounds.terms:
                 return True
-        is_forwarded = move.event.do in ("propose", "read") and report.sends and was.role is not core.Role.LEADER
-        return bool(is_forwarded) and not self.bounds.forwarding
+            # A server that has the new term from a message has started no election, whatever its role and its vote are.
+            message = step.message
+            is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
+            campaigns = state.term > before.current_term and state.vote == step.server and not is_heard
+            if campaigns and not self._may_campaign(before.id, state.term):
+                return True
+        return False
 
-    def _judge(self, node: LibraryNode, move: Move, report: Report, content: Content) -> Judged:
+    def _judge(
+        self, node: LibraryNode, move: Move, report: Report, content: Content, circumstances: Circumstances
+    ) -> Judged:
         view = node.state.view
         require_matching(node.state.server, move, report)
         try:
@@ -237,7 +266,7 @@ class LibrarySteps:
             raise ViolationError(f"{name}: {refusal.reason}") from None
         except UnknownStateError as error:
             raise ViolationError(f"{properties.REFINES_THE_SPECIFICATION.name}: {error}") from None
-        notice = notice_of(move, report.steps, self.library.views_after(view, report))
+        notice = notice_of(move, report.steps, self.library.views_after(view, report), circumstances)
         return Judged(self._pasts.setdefault(past, past), contents, () if notice == NOTHING else (notice,))
 
     def _node(self, state: LibraryState, past: Past, way: Way, crash_after: int | None = None) -> LibraryNode:
@@ -246,18 +275,21 @@ class LibrarySteps:
             self._nodes[key] = LibraryNode(state, past, crash_after, way)
         return self._nodes[key]
 
-    def _sends(self, messages: Sequence[msg.Message], contents: Sequence[Content], way: Way) -> tuple[Send, ...]:
+    def _sends(
+        self, messages: Sequence[msg.Message], contents: Sequence[Content], way: Way, request: EventKind | None
+    ) -> tuple[Send, ...]:
         sends: list[Send] = []
         for shown, content in zip(messages, contents, strict=True):
             to = self.library.viewer.pid(shown.to)
             if self._is_cut(way.pid, to, shown):
                 continue
             is_twice = self._tells_hearing and isinstance(shown, msg.RequestVote | msg.PreVote)
+            forwards = request if isinstance(shown, msg.Other) else None
             for hears_leader in (False, True) if is_twice else (False,):
-                key = (shown.id, content, hears_leader)
+                key = (shown.id, content, hears_leader, forwards)
                 if key not in self._messages:
                     position = sum(sent.to == to for sent in sends)
-                    self._messages[key] = LibraryMessage(shown, content, hears_leader, way, position)
+                    self._messages[key] = LibraryMessage(shown, content, hears_leader, forwards, way, position)
                 sends.append(Send(to, self._messages[key]))
         return tuple(sends)
 
@@ -272,12 +304,16 @@ class LibrarySteps:
         return not (isinstance(message, msg.RequestVote) and self.bounds.candidates.get(message.term + 1) == to)
 
 
-def says_nothing(report: Report) -> bool:
-    """Return whether a server that stays the same has at most refused something in its term, which it always may."""
-    return all(
-        not step.answers and all(is_refusal(sent) and sent.term == step.state.term for sent in step.sends)
-        for step in report.steps
-    )
+def has_output(report: Report) -> bool:
+    return any(step.sends or step.log or step.applied or step.answers for step in report.steps)
+
+
+def only_forwards(move: Move, before: Node, report: Report) -> bool:
+    """Return whether a server passes a client's request on, and does nothing else that the specification knows."""
+    if move.event.do not in CLIENT_REQUESTS or is_leader(before) or not report.sends:
+        return False
+    is_quiet = not any(step.log or step.applied or step.answers for step in report.steps)
+    return is_quiet and all(isinstance(sent, msg.Other) for sent in report.sends)
 
 
 def require_matching(server: str, move: Move, report: Report) -> None:
@@ -294,12 +330,13 @@ def require_matching(server: str, move: Move, report: Report) -> None:
         raise MalformedStepError(f"invalid steps of server {server}, which {move}: {faults[0]}")
 
 
-def notice_of(move: Move, steps: Sequence[msg.TraceStep], views: Sequence[View]) -> Notice:
+def notice_of(
+    move: Move, steps: Sequence[msg.TraceStep], views: Sequence[View], circumstances: Circumstances
+) -> Notice:
     """Return the facts about a move that the bounds count and the history records. `views` begin before its steps."""
     do = move.event.do
     before = views[0].node
-    # A message that the specification does not know may be a forwarded write or read.
-    is_forwarded = isinstance(move.message, msg.Other) and is_leader(before)
+    forwarded, leaves_a_trace = circumstances
     is_write = do == "propose" and move.event.number < FIRST_WRITES
     appends = any(view.node.server.log.last_index > before.server.log.last_index for view in views)
     elected = None
@@ -314,8 +351,9 @@ def notice_of(move: Move, steps: Sequence[msg.TraceStep], views: Sequence[View])
     return Notice(
         command=command(move.event.number) if is_write else None,
         read=move.event.number if do == "read" else None,
-        requests=int((is_write or is_forwarded) and (appends or not steps)),
-        read_rounds=int(is_leader(before) and (do == "read" or (is_forwarded and not appends))),
+        requests=int((is_write or forwarded == "propose") and appends),
+        forwards=int(do == "propose" and not appends and leaves_a_trace),
+        read_rounds=int(is_leader(before) and "read" in (do, forwarded)),
         heartbeats=int(do == "heartbeat"),
         crashes=int(do == "crash" and move.event.crash_after is None),
         compactions=int(do == "compact"),

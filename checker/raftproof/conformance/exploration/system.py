@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftproof.conformance.exploration.process import (
+    Circumstances,
     LibraryInput,
     LibraryMessage,
     LibraryNode,
@@ -82,8 +83,10 @@ class LibraryObserver(Observer):
         """Of a step that fails, only the input is known. A message may always arrive."""
         if isinstance(input, Deliver):
             return False
-        notice = notice_of(self._steps.move_of(before, input), (), [before.state.view])
-        return self.update(history, notice) is FORBID
+        notice = notice_of(
+            self._steps.move_of(before, input), (), [before.state.view], Circumstances(leaves_a_trace=False)
+        )
+        return self.update(history, replace(notice, requests=int(notice.command is not None))) is FORBID
 
 
 class Renaming:

@@ -6,7 +6,7 @@ from typing import NamedTuple
 from raftimpl.core import types as core
 from raftproof.conformance.errors import MalformedStepError
 from raftproof.raft.process import Node
-from raftproof.refinement.steps import LogChange, TracedEntry, TraceStep
+from raftproof.refinement.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
 
 
 class View(NamedTuple):
@@ -36,6 +36,8 @@ class Viewer:
     def after(self, before: View, step: TraceStep) -> View:
         """Return the view after a step. Raises MalformedStepError."""
         log = before.log if step.log is None else changed(before.log, step.log)
+        if isinstance(step.message, InstallSnapshot) and step.log is None and step.state.last > len(log):
+            raise MalformedStepError(f'{step}: in "run", expected the field "log" with the entries of the snapshot')
         entries = self._entries(log)
         state = step.state
         server = core.ServerState(

@@ -77,11 +77,25 @@ class Member:
         self.take(request)
         if request["do"] == "crash":
             return []
-        host = self.server.host
-        steps = self._lost_step() if host.has_lost_write and not host.sent else self._whole_step(request)
+        steps = self._unseen_step(request) if self._is_unseen() else self._whole_step(request)
         if "crash_after" in request:
             self.take({"do": "crash"})
         return steps
+
+    def repeat(self, request: Mapping[str, Any]) -> None:
+        """Execute a request with the same inputs to the library as `steps`, but report nothing."""
+        self.take(request)
+        if self._is_unseen():
+            self._read_disk()
+        if "crash_after" in request:
+            self.take({"do": "crash"})
+
+    def _is_unseen(self) -> bool:
+        return self.server.host.has_lost_write and not self.server.host.sent
+
+    def _read_disk(self) -> None:
+        self.take({"do": "crash"})
+        self.take({"do": "restart"})
 
     def _whole_step(self, request: Mapping[str, Any]) -> list[Json]:
         host = self.server.host
@@ -104,18 +118,23 @@ class Member:
         has_effect = state != self._state or host.sent or any(effects.values())
         return [step] if has_effect or event not in QUIET_EVENTS else []
 
-    def _lost_step(self) -> list[Json]:
-        """No other server has seen this step, so only its writes count."""
+    def _unseen_step(self, request: Mapping[str, Any]) -> list[Json]:
+        """The server has lost a write before it sent anything. So only the earlier writes of the step count."""
         before = self._state
         log = self._log
-        self.take({"do": "crash"})
-        self.take({"do": "restart"})
+        whole = self._whole_step(request)
+        in_memory = (self._state["term"], self._state["vote"], self._log)
+        self._read_disk()
         saved = self.server.state()
         self._log = list(self.server.log())
-        if (saved["term"], saved["vote"], self._log) == (before["term"], before["vote"], log):
+        on_disk = (saved["term"], saved["vote"], self._log)
+        if on_disk == (before["term"], before["vote"], log):
             return []
+        if on_disk == in_memory:
+            return whole
+        has_campaigned = saved["term"] > before["term"] and saved["vote"] == self.server.host.name
         self._state = {name: saved[name] for name in ("term", "vote", "last")}
-        self._state |= {"role": "follower", "commit": before["commit"]}
+        self._state |= {"role": "candidate" if has_campaigned else "follower", "commit": before["commit"]}
         step = {"server": self.server.host.name, "event": "other", "state": self._state, "sends": []}
         change = change_of(log, self._log)
         return [step | {"log": change} if change else step]
@@ -180,9 +199,7 @@ class Cluster:
         """Run a new server through a history and some inputs; return the results of the inputs, up to a failure."""
         member = self._member(request["server"], self._distinct)
         for earlier in request["history"]:
-            member.take(earlier)
-            if "crash_after" in earlier:
-                member.take({"do": "crash"})
+            member.repeat(earlier)
         if request["history"]:
             member.look()
         results = []

@@ -2,9 +2,9 @@
 
 import enum
 from collections import deque
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from hashlib import sha256
-from types import BuiltinFunctionType, FunctionType, MethodType, ModuleType
+from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodType, ModuleType
 from typing import Any
 
 import msgspec
@@ -13,12 +13,15 @@ from raftproof.conformance.kit.server import Host
 
 MAX_CACHED = 100_000
 
+IMMUTABLE_TYPE = 1 << 8
+"""The flag of classes that are written in C."""
+
 
 class Dumper:
     """Turns objects into JSON values that are equal if the objects are. `left_out` has names like "Class.field".
 
     Sets are sorted; dicts keep their order, because a program can see it. Two references to one object look like two
-    equal objects. Of a function, only the name counts.
+    equal objects. Of a function, the name counts, and the variables that it has captured or is bound to.
     """
 
     def __init__(self, left_out: Collection[str] = ()) -> None:
@@ -36,10 +39,12 @@ class Dumper:
             return value
         if isinstance(value, msgspec.Struct) and value.__struct_config__.cache_hash:
             return self._cached(value)
-        if isinstance(value, enum.Enum | float | bytes | bytearray):
+        if isinstance(value, enum.Enum) or type(value) in (float, bytes, bytearray):
             return repr(value)
-        if isinstance(value, type | FunctionType | BuiltinFunctionType | MethodType | ModuleType):
+        if isinstance(value, type | ModuleType):
             return value.__name__
+        if isinstance(value, Host):
+            return "the host"
         if id(value) in self._enclosing:
             return f"the enclosing object {self._enclosing.index(id(value))}"
         self._enclosing.append(id(value))
@@ -56,26 +61,43 @@ class Dumper:
         return self._known[value]
 
     def _parts(self, value: Any) -> Any:
-        if isinstance(value, list | tuple | deque):
-            return [self._plain(item) for item in value]
-        if isinstance(value, set | frozenset):
-            return sorted(map(self._plain, value), key=msgspec.json.encode)
-        if isinstance(value, Mapping):
-            return [[self._plain(key), self._plain(item)] for key, item in value.items()]
+        if type(value) in (list, tuple, deque, set, frozenset, dict):
+            return self._content(value)
         owner = type(value).__name__
-        parts = {"": owner}
+        parts = {owner: self._content(value)}
         for name, field in fields_of(value).items():
-            if not (isinstance(field, Host) or f"{owner}.{name}" in self._left_out):
+            if f"{owner}.{name}" not in self._left_out:
                 parts[f"{owner}.{name}"] = self._plain(field)
         return parts
 
+    def _content(self, value: Any) -> Any:
+        """Return the state that an object has outside its fields, because its class or a base class is written in C."""
+        match value:
+            case list() | tuple() | deque():
+                return [self._plain(item) for item in value]
+            case set() | frozenset():
+                return sorted(map(self._plain, value), key=msgspec.json.encode)
+            case dict():
+                return [[self._plain(key), self._plain(item)] for key, item in value.items()]
+            case FunctionType():
+                return [value.__qualname__, self._plain([cell.cell_contents for cell in value.__closure__ or ()])]
+            case MethodType() | BuiltinFunctionType():
+                return [value.__name__, self._plain(value.__self__)]
+        base: Any = next(cls for cls in type(value).__mro__ if cls.__flags__ & IMMUTABLE_TYPE)
+        if base in (int, str, bytes, float):
+            return base.__repr__(value)
+        if base is object or isinstance(value, msgspec.Struct):
+            return None
+        raise TypeError(f"cannot read the state of a {type(value).__name__}: add its field to left_out")
+
 
 def fields_of(value: Any) -> dict[str, Any]:
-    slots = [name for cls in type(value).__mro__ for name in vars(cls).get("__slots__", ())]
-    if not (slots or hasattr(value, "__dict__") or isinstance(value, msgspec.Struct)):
-        raise TypeError(f"cannot read the state of a {type(value).__name__}: add its field to left_out")
-    fields = {name: getattr(value, name) for name in slots if not name.startswith("__") and hasattr(value, name)}
-    return fields | getattr(value, "__dict__", {})
+    """Return the attributes of an object, also those in slots."""
+    members = (each for cls in type(value).__mro__ if "__slots__" in vars(cls) for each in vars(cls).values())
+    slots = [
+        each.__name__ for each in members if isinstance(each, MemberDescriptorType) and not each.__name__.endswith("__")
+    ]
+    return {name: getattr(value, name) for name in slots if hasattr(value, name)} | getattr(value, "__dict__", {})
 
 
 def hash_of(text: bytes) -> str:

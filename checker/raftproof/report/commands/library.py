@@ -2,7 +2,7 @@
 
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -29,12 +29,13 @@ from raftproof.wording import counted
 NEVER_CHECKED = "progress, timers, and the limits of messages"
 
 
-def library_total(total: Result, parts: Sequence[Result | None]) -> LibraryResult:
+def library_total(total: Result, parts: Mapping[str, Result | None]) -> LibraryResult:
     """Return the result of a suite, with the sums of the figures that only a library has."""
     assert isinstance(total, LibraryResult)
     if total.counterexample:
         return total
-    results = [part for part in parts if isinstance(part, LibraryResult)]
+    total = with_vacuous_parts(total, parts)
+    results = [part for part in parts.values() if isinstance(part, LibraryResult)]
     doubted = next((result for result in results if result.doubt), None)
     return replace(
         total,
@@ -46,6 +47,16 @@ def library_total(total: Result, parts: Sequence[Result | None]) -> LibraryResul
         doubt=doubted.doubt if doubted else (),
         limit=doubted.limit if doubted else total.limit,
     )
+
+
+def with_vacuous_parts(total: LibraryResult, parts: Mapping[str, Result | None]) -> LibraryResult:
+    """A witness in one exploration is enough for the sum. But a library must reach those of each exploration."""
+    vacuous = {name: part for name, part in parts.items() if part and part.verdict == "vacuous"}
+    if not vacuous or not total.complete:
+        return total
+    missing = {each.name: each for part in vacuous.values() for each in part.properties if each.verdict == "missing"}
+    properties = tuple(missing.get(each.name, each) for each in total.properties)
+    return replace(total, verdict="vacuous", properties=properties, warning=f"vacuous: {', '.join(vacuous)}")
 
 
 def library_report(

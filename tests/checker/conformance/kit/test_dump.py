@@ -3,6 +3,8 @@
 import threading
 from collections import deque
 from dataclasses import dataclass
+from functools import partial
+from io import BytesIO
 from typing import Any
 
 import pytest
@@ -18,6 +20,26 @@ class Plain:
 @dataclass(slots=True)
 class Slotted:
     value: Any
+
+
+class Hidden:
+    __slots__ = ("__value",)
+
+    def __init__(self, value: int) -> None:
+        self.__value = value
+
+
+class Term(int):
+    pass
+
+
+class Entries(list[int]):
+    def __init__(self, offset: int) -> None:
+        self.offset = offset
+
+
+def closure(value: int) -> Any:
+    return lambda: value
 
 
 def ring(value: int) -> Plain:
@@ -41,8 +63,9 @@ VALUES = [
     lambda: Plain(2),
     lambda: Slotted(1),
     lambda: Slotted(Plain(1)),
-    lambda: ring(1),
-    lambda: ring(2),
+    *(partial(make, number) for make in (ring, Hidden, Term, Entries, closure) for number in (1, 2)),
+    lambda: Plain(1).__init__,
+    lambda: Plain(2).__init__,
 ]
 
 
@@ -62,6 +85,7 @@ def test_a_field_can_be_left_out() -> None:
     assert dumper.text(Plain(1)) == dumper.text(Plain(threading.Lock()))
 
 
-def test_an_object_that_cannot_be_read_is_refused() -> None:
-    with pytest.raises(TypeError, match="cannot read the state of a lock"):
-        Dumper().text(Plain(threading.Lock()))
+@pytest.mark.parametrize("value", [threading.Lock(), BytesIO(b"disk"), partial(print, 1), iter([1]), (x for x in "a")])
+def test_an_object_that_cannot_be_read_is_refused(value: Any) -> None:
+    with pytest.raises(TypeError, match="cannot read the state of a"):
+        Dumper().text(Plain(value))
