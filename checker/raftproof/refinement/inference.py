@@ -59,13 +59,20 @@ def change_term(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     state = step.state
     message = step.message
     is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
-    starts = state.vote == sequence.n and state.role in ("candidate", "leader") and not is_heard
+    has_campaigned = state.role in ("candidate", "leader") or has_appended(sequence, step, log)
+    starts = state.vote == sequence.n and has_campaigned and not is_heard
     while sequence.now.current_term < state.term:
         if starts and sequence.now.current_term + 1 == state.term:
             apply_for(ActionSequence.time_out, sequence, step, log)
             sequence.time_out()
         else:
             sequence.take("UpdateTerm", t=state.term - 1 if starts else state.term)
+
+
+def has_appended(sequence: ActionSequence, step: TraceStep, log: Log) -> bool:
+    """Return whether a step adds an entry of its term that no leader has sent. Then the server has led in between."""
+    is_new = log.last > sequence.now.log.last and log.term_at(log.last) == step.state.term
+    return is_new and not isinstance(step.message, FROM_LEADER)
 
 
 # Received messages
@@ -116,8 +123,11 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
 
 
 def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
-    """Become a follower without a message from a leader. A removed leader first appends or commits its removal."""
-    if sequence.now.leader and log.last > sequence.now.log.last:
+    """Become a follower without a message from a leader. A removed leader first appends or commits its removal.
+
+    A candidate may even win, append and step aside in one step.
+    """
+    if (sequence.now.leader and log.last > sequence.now.log.last) or has_appended(sequence, step, log):
         act_as_leader(sequence, step, log)
     elif sequence.now.leader:
         commit(sequence, step, log)

@@ -476,3 +476,17 @@ def test_a_property_of_a_cluster_of_another_size_is_an_error() -> None:
     before = node(leader(1, (NO_OP,), (1, 0, 0, 0)))
     with pytest.raises(ModelError, match="is checked for 3 servers; a leader has 4"):
         refines(3).predicate(before, Crash(), Step(node(follower(1, (NO_OP,)))))
+
+
+class StepsAsideAtOnce(Raft):
+    """Each leadership ends in the step in which it begins. That is useless, but safe."""
+
+    def commit(self, state: ServerState) -> core.Step:
+        leader, outputs = super().commit(state)
+        return core.Step(self.step_down_in_term(leader), outputs)
+
+
+@pytest.mark.parametrize("servers", [1, 2])
+def test_a_leadership_within_one_step_refines_the_specification(servers: int) -> None:
+    system = raft_system(Bounds(servers=servers, entries=0), StepsAsideAtOnce)
+    assert check(system, [refines(servers)], mode="reference").verdict == "holds"

@@ -303,7 +303,8 @@ def check_commands(
     given = dict(enumerate(entries, prev + 1))
     for index, entry in enumerate(log, 1):
         is_kept = index <= len(known) and known[index - 1] == entry
-        is_appended = index > len(known) and leads
+        # Without entries in the message, the actions have allowed a longer log only if the server has led in between.
+        is_appended = index > len(known) and (leads or not given)
         if not (is_kept or is_appended or given.get(index) == entry):
             raise Refused("HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command")
     for sent in sends:
