@@ -177,7 +177,7 @@ def install(mutation: Mutation, file: Path) -> None:
 
 
 class Finding(NamedTuple):
-    """What the suite says about a mutant.
+    """The result of the suite for a mutant.
 
     Attributes:
         reason: The violated property, the limit or the error.

@@ -142,7 +142,7 @@ def check(
     every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
     bounds, and the rules that never ran. Progress and Availability are then checked only with --property.
 
-    With --adapter, the same explorations run on another library, in any language, as far as its adapter can follow.
+    With --adapter, the same explorations run on another library, in any language, within its adapter's capabilities.
 
     Exit codes:
       0  holds

@@ -57,7 +57,7 @@ class Way(NamedTuple):
 
 @dataclass(eq=False, slots=True, repr=False)
 class LibraryNode:
-    """A state of a library's server, with what the judge remembers of it. Equal nodes are one object."""
+    """A state of a library's server, with the judge's memory of it. Equal nodes are one object."""
 
     state: LibraryState
     past: Past
