@@ -245,7 +245,7 @@ class LibrarySteps:
             state = step.state
             if state.term > self.bounds.terms:
                 return True
-            # A server that has the new term from a message has started no election, whatever its role and its vote are.
+            # A server that has the new term from a message has started no election, in any role and with any vote.
             message = step.message
             is_heard = message is not None and message.term == state.term and not isinstance(message, PRE_VOTES)
             campaigns = state.term > before.current_term and state.vote == step.server and not is_heard

@@ -263,7 +263,7 @@ class SafetyProperties:
         last = keep + len(step.applied.entries)
         may_restore = starts or isinstance(step.message, msg.InstallSnapshot)
         if keep < had or (keep > had and not may_restore):
-            reason = f"the state machine has {had} entries, but goes on after entry {keep}"
+            reason = f"the state machine has {had} entries, but continues after entry {keep}"
             raise violation(properties.APPLIES_COMMITTED_ENTRIES_IN_ORDER, reason)
         if last > after.commit_index:
             reason = f"it applies entry {last}, but its commit index is {after.commit_index}"
