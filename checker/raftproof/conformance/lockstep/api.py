@@ -307,7 +307,7 @@ def replay_adapter(
         run = replay(begin, schedule.events)
     except InconclusiveError as error:
         return Judgement(f"{adapter.name}, {name} repeated", 0, "steps", TraceValidator.against, why=str(error))
-    impossible = len(schedule.events) - len(run.events)
+    impossible = len(schedule.events) - len(run.effective)
     why = ""
     if impossible and run.rejection is None and not differs(run.validator.differences):
         why = f"{impossible} of its {len(schedule.events)} requests were not possible or had no effect"

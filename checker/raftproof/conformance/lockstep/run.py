@@ -58,6 +58,7 @@ class LockstepRun:
         rejection: The first rejection; it ends the run.
         requests: The number of events, including the impossible ones.
         events: The events that were possible: the schedule that repeats the run.
+        effective: Those of them that had a visible effect.
         descriptions: These events and their results in words, by their numbers.
         trace: All reported steps.
         states: The last reported state of each server.
@@ -88,6 +89,7 @@ class LockstepRun:
         self.activity = Activity()
         self.unsupported: dict[str, str] = {}
         self.events: list[LockstepEvent] = []
+        self.effective: list[LockstepEvent] = []
         self.trace: list[TraceStep] = []
         self.descriptions: dict[int, str] = {}
         self.logs: dict[str, list[int]] = {server: [] for server in servers}
@@ -147,7 +149,10 @@ class LockstepRun:
             if self.rejection is None:
                 self._ask(LockstepEvent(event.number, "crash", event.server), None)
         self.descriptions[event.number] += "".join(f" -> {describe_result(step)}" for step in self.trace[before:])
-        return len(self.trace) > before or self.rejection is not None or event.do in ("crash", "restart")
+        has_effect = len(self.trace) > before or self.rejection is not None or event.do in ("crash", "restart")
+        if has_effect and event.do not in self.unsupported:
+            self.effective.append(event)
+        return has_effect
 
     def _is_possible(self, event: LockstepEvent, sent: SentMessage | None) -> bool:
         if event.do in self.unsupported or event.do in self._undeclared or (event.do == "deliver" and sent is None):

@@ -24,11 +24,10 @@ Begin = Callable[[], LockstepRun]
 def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
     """Begin a run and repeat events up to the first rejection.
 
-    Events without effect are left out. A delivery whose message was not sent is replaced by another on the same link:
-    once an event is removed, a later one often sends the message instead.
+    A delivery whose message was not sent is replaced by another on the same link: once an event is removed, a later one
+    often sends the message instead.
     """
     run = begin()
-    done: list[LockstepEvent] = []
     for event in events:
         if run.rejection is not None:
             break
@@ -38,9 +37,7 @@ def replay(begin: Begin, events: Sequence[LockstepEvent]) -> LockstepRun:
             if sent is None:
                 continue
             event = sent.delivery(event.number)
-        if run.execute(event):
-            done.append(event)
-    run.events = done
+        run.execute(event)
     return run
 
 
@@ -78,6 +75,13 @@ class ScheduleShrinker:
 
     def _repeat(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
         """Repeat events without the impossible ones; return the run if it breaks the rule."""
+        run = self._broken_run(events)
+        if run is not None and len(run.effective) < len(run.events):
+            # An event without a visible effect may still be needed, for example to advance a clock.
+            return self._broken_run(run.effective) or run
+        return run
+
+    def _broken_run(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
         self.runs += 1
         self.requests += 1 + len(events)
         try:

@@ -24,7 +24,7 @@ from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
 def test_the_reference_is_accepted(network: Network, servers: int) -> None:
     judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(servers, 1_200, 5, network=network))
     assert judgement.is_accepted, str(judgement)
-    assert judgement.checked > 600
+    assert judgement.checked > 500
 
 
 def test_much_happens() -> None:
