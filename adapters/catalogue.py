@@ -28,8 +28,6 @@ class Description(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """Arguments that the program always needs."""
     options: tuple[str, ...] = ()
     """The options of the program in `python -m adapters`, unless the user gives others."""
-    judge: tuple[str, ...] = ()
-    """The options of the judge in `python -m adapters`. Those of the user follow, and override them."""
 
 
 def library_names() -> list[str]:

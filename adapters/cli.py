@@ -25,7 +25,7 @@ replace the `options` in NAME/adapter.toml; NAME/README.md lists them.
 EPILOG = """\
 examples:
   python -m adapters etcd_raft
-  python -m adapters etcd_raft --servers 5 --seed 7 -- -pre-vote
+  python -m adapters etcd_raft --servers 5 --steps 2000 -- -pre-vote
   python -m adapters etcd_raft --check --terms 2 --entries 1 --crashes 1
   python -m adapters etcd_raft --fault forget-vote
   python -m adapters liferaft --script figure-8
@@ -114,7 +114,7 @@ def judge(name: str, command: Sequence[str], options: Sequence[str]) -> int:
         raise UsageError(f"--script and --check-adapter need a lockstep adapter, but {name} records a trace")
     else:
         subject = [record(name, command)]
-    return run_printed(["judge", description.mode, *subject, *description.judge, *options])
+    return run_printed(["judge", description.mode, *subject, *options])
 
 
 def run_printed(arguments: list[str]) -> int:

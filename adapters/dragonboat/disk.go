@@ -55,12 +55,7 @@ func (d *disk) save(update pb.Update) {
 	}
 }
 
-func (d *disk) compactTo(index uint64) {
-	for ; d.snapshot.Index < index; d.entries = d.entries[1:] {
-		entry := d.entries[0]
-		d.snapshot.Index, d.snapshot.Term = entry.Index, entry.Term
-		if entry.IsConfigChange() {
-			_, d.snapshot.Membership = changeIn(entry)
-		}
-	}
+func (d *disk) compactTo(snapshot pb.Snapshot) {
+	d.entries = d.entries[snapshot.Index-d.snapshot.Index:]
+	d.snapshot = snapshot
 }

@@ -20,3 +20,7 @@ require (
 	golang.org/x/sys v0.12.0 // indirect
 	google.golang.org/protobuf v1.23.0 // indirect
 )
+
+require raftproof/kit v0.0.0
+
+replace raftproof/kit => ../templates/go/kit

@@ -5,78 +5,144 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"strconv"
+	"strings"
+	_ "unsafe" // for go:linkname
 
 	"github.com/lni/dragonboat/v3/config"
 	"github.com/lni/dragonboat/v3/internal/raft"
 	pb "github.com/lni/dragonboat/v3/raftpb"
+
+	"raftproof/kit"
 )
 
-const (
-	electionTicks = 5
-	keptEntries   = 2
-)
+const electionTicks = 5
+
+// The most bytes of entries in a message, which has at least one. The core has no option for it.
+//
+//go:linkname maxEntrySize github.com/lni/dragonboat/v3/internal/raft.maxEntrySize
+var maxEntrySize uint64
 
 // server does the work of dragonboat's node and engine, without goroutines.
 type server struct {
-	id      uint64
-	isSpare bool
+	host    *kit.Host[pb.Message]
 	disk    disk
 	peer    *raft.Peer
-	applied uint64
+	machine []kit.Entry // the state machine is the list of its entries, and so is a snapshot
 	members pb.Membership
+	reads   map[uint64]uint64 // confirmed, and waiting until this index is applied
 }
 
-func newServer(name string, voters []string) *server {
-	members := pb.Membership{Addresses: map[uint64]string{}, Observers: map[uint64]string{}, Removed: map[uint64]bool{}}
-	for _, voter := range voters {
-		members.Addresses[idOf(voter)] = ""
+func newServer(host *kit.Host[pb.Message]) kit.Server[pb.Message] {
+	maxEntrySize = 1 << 20
+	if host.Batch == 1 {
+		maxEntrySize = 1
 	}
-	s := &server{id: idOf(name), isSpare: !slices.Contains(voters, name)}
-	s.disk.snapshot.Membership = members
-	s.start()
-	return s
+	members := pb.Membership{Addresses: map[uint64]string{}, Observers: map[uint64]string{}, Removed: map[uint64]bool{}}
+	for _, voter := range host.FirstMembers {
+		members.Addresses[voter] = ""
+	}
+	return &server{host: host, disk: disk{snapshot: pb.Snapshot{Membership: members}}}
 }
 
-func (s *server) joinsAsObserver() bool { return s.isSpare && *observers }
+func (s *server) joinsAsObserver(id kit.ID) bool {
+	return *observers && slices.Contains(s.host.Spares, id)
+}
 
-func (s *server) start() {
-	s.applied, s.members = s.disk.snapshot.Index, s.disk.snapshot.Membership
-	_, isVoter := s.members.Addresses[s.id]
+func (s *server) applied() uint64 { return uint64(len(s.machine)) }
+
+func (s *server) Start() {
+	s.machine, s.members, s.reads = entriesIn(s.disk.snapshot), s.disk.snapshot.Membership, map[uint64]uint64{}
+	_, isVoter := s.members.Addresses[s.host.ID]
 	options := config.Config{
-		NodeID: s.id, ElectionRTT: electionTicks, HeartbeatRTT: 1, CheckQuorum: *checkQuorum,
-		IsObserver: s.joinsAsObserver() && !isVoter,
+		NodeID: s.host.ID, ElectionRTT: electionTicks, HeartbeatRTT: 1, CheckQuorum: *checkQuorum,
+		IsObserver: s.joinsAsObserver(s.host.ID) && !isVoter,
 	}
 	s.peer = raft.Launch(options, &s.disk, nil, nil, false, false)
-	s.peer.NotifyRaftLastApplied(s.applied)
+	s.peer.NotifyRaftLastApplied(s.applied())
+	s.work()
 }
 
-// timeout ticks until an election starts, or a leader sends heartbeats. The random number of ticks has no effect.
-func (s *server) timeout() {
-	for range 2 * electionTicks {
-		if !s.peer.HasUpdate(true) {
-			s.peer.Tick()
-		}
+func (s *server) Crash() { *s = server{host: s.host, disk: s.disk} }
+
+// setElapsed sets the election timer, which is private. Twice the timeout is more than its random length.
+func (s *server) setElapsed(ticks uint64) {
+	*(*uint64)(s.field("electionTick").Addr().UnsafePointer()) = ticks
+}
+
+func (s *server) tickAfter(elapsed uint64) {
+	s.setElapsed(elapsed)
+	s.peer.Tick()
+	s.work()
+}
+
+func (s *server) Timeout() {
+	if s.role() != "leader" {
+		s.tickAfter(2 * electionTicks)
 	}
 }
 
-func (s *server) heartbeat() {
+func (s *server) Heartbeat() {
 	if s.role() == "leader" {
 		// Without a report from the transport, a leader waits forever for a lost snapshot.
-		for name := range s.matches("remotes", "observers") {
-			s.peer.ReportSnapshotStatus(idOf(name), true)
+		for id := range s.matches("remotes", "observers") {
+			s.peer.ReportSnapshotStatus(id, true)
 		}
-		s.peer.Tick()
+		s.tickAfter(0)
 	}
 }
 
-func (s *server) propose(value string) {
+// CheckQuorum lets two election timeouts pass: the first one forgets who has answered.
+func (s *server) CheckQuorum() {
+	for range 2 {
+		if s.role() == "leader" {
+			s.tickAfter(electionTicks)
+		}
+	}
+}
+
+func (s *server) Receive(m pb.Message) {
+	s.setElapsed(electionTicks)
+	if s.host.HearsLeader {
+		s.setElapsed(0)
+	}
+	m.Entries = slices.Clone(m.Entries)
+	s.peer.Handle(m)
+	s.work()
+}
+
+func (s *server) Propose(value string) {
 	if s.role() == "leader" {
 		s.peer.ProposeEntries([]pb.Entry{{Cmd: []byte(value)}})
+		s.work()
 	}
 }
 
-// change proposes only changes that dragonboat's package rsm would apply.
-func (s *server) change(id uint64, to string, joinsAsObserver bool) {
+func (s *server) Read(name string) {
+	number, err := strconv.ParseUint(strings.TrimPrefix(name, "r"), 10, 64)
+	must(err)
+	s.peer.ReadIndex(pb.SystemCtx{Low: number})
+	s.work()
+}
+
+func (s *server) Transfer(to kit.ID) {
+	s.peer.RequestLeaderTransfer(to)
+	s.work()
+}
+
+func (s *server) Compact() {
+	if s.applied() > s.disk.snapshot.Index {
+		s.peer.Commit(s.peer.GetUpdate(true, s.applied())) // releases the applied entries in memory
+		last := s.machine[s.applied()-1]
+		s.disk.compactTo(pb.Snapshot{
+			Index: s.applied(), Term: last.Term, Membership: s.members, Filepath: encoded(s.machine),
+		})
+	}
+}
+
+// Change proposes only changes that dragonboat's package rsm would apply.
+func (s *server) Change(id kit.ID, to string) {
+	joinsAsObserver := s.joinsAsObserver(id)
 	old := s.members
 	next := pb.Membership{
 		Addresses: maps.Clone(old.Addresses), Observers: maps.Clone(old.Observers), Removed: maps.Clone(old.Removed),
@@ -100,10 +166,9 @@ func (s *server) change(id uint64, to string, joinsAsObserver bool) {
 	}
 	next.ConfigChangeId = old.ConfigChangeId + 1
 	// A trace needs the new members in the entry. The core does not read the address.
-	address, err := json.Marshal([]any{next.ConfigChangeId, next.Addresses, next.Observers, next.Removed})
-	must(err)
-	change.Address = string(address)
+	change.Address = encoded([]any{next.ConfigChangeId, next.Addresses, next.Observers, next.Removed})
 	s.peer.ProposeConfigChange(change, 0)
+	s.work()
 }
 
 func changeIn(entry pb.Entry) (change pb.ConfigChange, next pb.Membership) {
@@ -113,27 +178,36 @@ func changeIn(entry pb.Entry) (change pb.ConfigChange, next pb.Membership) {
 	return change, next
 }
 
-// work saves and applies all updates. It returns their messages and their new entries.
-func (s *server) work() (messages []pb.Message, saved []pb.Entry) {
+// work saves and applies all updates, and then sends their messages.
+func (s *server) work() {
+	var messages []pb.Message
 	for s.peer.HasUpdate(true) {
-		update := s.peer.GetUpdate(true, s.applied)
+		update := s.peer.GetUpdate(true, s.applied())
 		s.disk.save(update)
-		messages, saved = append(messages, update.Messages...), append(saved, update.EntriesToSave...)
+		messages = append(messages, update.Messages...)
+		for _, read := range update.ReadyToReads {
+			s.reads[read.SystemCtx.Low] = read.Index
+		}
 		s.peer.Commit(update)
 		s.apply(update)
 	}
-	if *compact && s.applied > keptEntries {
-		s.peer.Commit(s.peer.GetUpdate(true, s.applied)) // releases the applied entries in memory
-		s.disk.compactTo(s.applied - keptEntries)
+	for _, number := range sortedIDs(s.reads) {
+		if s.reads[number] <= s.applied() {
+			s.host.Answer("r"+strconv.FormatUint(number, 10), s.applied())
+			delete(s.reads, number)
+		}
 	}
 	// The core iterates over maps in random order.
 	slices.SortStableFunc(messages, func(a, b pb.Message) int { return cmp.Compare(a.To, b.To) })
-	return messages, saved
+	for _, m := range messages {
+		m.Entries = slices.Clone(m.Entries)
+		s.host.Send(m.To, m)
+	}
 }
 
 func (s *server) apply(update pb.Update) {
 	if !pb.IsEmptySnapshot(update.Snapshot) {
-		s.applied, s.members = update.Snapshot.Index, update.Snapshot.Membership
+		s.machine, s.members = entriesIn(update.Snapshot), update.Snapshot.Membership
 		s.peer.RestoreRemotes(update.Snapshot)
 	}
 	for _, entry := range update.CommittedEntries {
@@ -142,7 +216,7 @@ func (s *server) apply(update pb.Update) {
 			s.peer.ApplyConfigChange(change)
 			s.members = members
 		}
-		s.applied = entry.Index
 	}
-	s.peer.NotifyRaftLastApplied(s.applied)
+	s.machine = append(s.machine, entriesOf(update.CommittedEntries)...)
+	s.peer.NotifyRaftLastApplied(s.applied())
 }

@@ -9,7 +9,7 @@ import org.jgroups.stack.Protocol;
 import org.jgroups.util.*;
 
 /** The protocols RAFT and ELECTION on the library's FileBasedLog. The adapter replaces the JGroups stack below. */
-final class Adapter extends Server implements StateMachine {
+final class Adapter extends TestedServer implements StateMachine {
     /** RAFT without its thread: the adapter processes the queue. */
     private static final class Raft extends RAFT {
         @Override
@@ -54,7 +54,8 @@ final class Adapter extends Server implements StateMachine {
     private List<String> reachable;
 
     public static void main(String[] arguments) throws Exception {
-        new Cluster(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", Adapter::new), arguments).serve();
+        var can = List.of("change");
+        serve(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", can, List.of(), Adapter::new), arguments);
     }
 
     Adapter(Cluster cluster, String name) {
@@ -63,9 +64,10 @@ final class Adapter extends Server implements StateMachine {
     }
 
     void start() throws Exception {
+        applied = "";
         raft = new Raft();
         election = new Election();
-        raft.raftId(name).members(cluster.founders).stateMachine(this).logDir(cluster.folder.toString());
+        raft.raftId(name).members(cluster.founders).stateMachine(this).logDir(cluster.folder().toString());
         raft.setAddress(address(name)).setDownProtocol(election);
         election.setAddress(address(name)).setUpProtocol(raft).setDownProtocol(new Network());
         election.init();

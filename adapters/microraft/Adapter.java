@@ -15,23 +15,35 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     record Endpoint(String getId) implements RaftEndpoint {}
 
     private static final String NO_OP = "no-op";
+    private static final String READ = "read ";
     private static final int BACKOFF_ROUNDS_OF_A_HEARTBEAT = 4;
     private static final RaftConfig CONFIG = RaftConfig.newBuilder()
             .setLeaderHeartbeatPeriodSecs(1)
             .setAppendEntriesRequestBatchSize(1)
+            .setCommitCountToTakeSnapshot(200) // with the next one, the size of the log's array
+            .setMaxPendingLogEntryCount(100)
             .setTransferSnapshotsFromFollowersEnabled(false)
             .build();
 
+    private static final List<String> CAN = List.of("run", "applied", "change", "learners", "compact", "read");
+    /** Constants, and the sources of time and of timeouts. For the stored times, see `hashed`. */
+    private static final List<String> LEFT_OUT = List.of(
+            "Adapter.now", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock", "RaftNodeImpl.config",
+            "RaftNodeImpl.raftNodeReportListener", "RaftNodeImpl.terminalReport");
+
+    private RaftNodeImpl node;
     private final Disk disk = new Disk(() -> show("start"));
     private final Queue<Runnable> tasks = new ArrayDeque<>();
     private final Map<Class<?>, Runnable> timers = new HashMap<>();
     private Instant now = Instant.EPOCH;
-    private RaftNodeImpl node;
+    /** The state machine is the list of its entries, and so is a snapshot. */
+    private final List<Json> machine = new ArrayList<>();
     private boolean wasRemoved;
 
     public static void main(String[] arguments) throws Exception {
-        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
-        new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", Adapter::new), arguments).serve();
+        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "off");
+        new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, LEFT_OUT, Adapter::new))
+                .serve();
     }
 
     Adapter(Cluster cluster, String name) {
@@ -58,6 +70,8 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
 
     void crash() {
         timers.clear();
+        machine.clear();
+        node = null;
     }
 
     void timeout() {
@@ -83,12 +97,13 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
             case "learner" -> MembershipChangeMode.ADD_LEARNER;
             default -> MembershipChangeMode.REMOVE_MEMBER;
         };
-        var peer = (Adapter) cluster.servers.get(member);
+        // An exploration never adds a removed server again, and its servers must share nothing.
+        var peer = cluster.servers.get(name) == this ? (Adapter) cluster.servers.get(member) : this;
         boolean removes = mode == MembershipChangeMode.REMOVE_MEMBER;
-        if (peer.wasRemoved && !removes) return; // a removed node terminates for good
+        if (peer.name.equals(member) && peer.wasRemoved && !removes) return; // a removed node terminates for good
         var result = node.changeMembership(new Endpoint(member), mode, node.getCommittedMembers().getLogIndex());
         settle();
-        peer.wasRemoved |= removes && !result.isCompletedExceptionally();
+        peer.wasRemoved |= peer.name.equals(member) && removes && !result.isCompletedExceptionally();
     }
 
     void receive(Object message) {
@@ -98,6 +113,10 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
 
     void compact() {
         node.takeSnapshot();
+    }
+
+    void read(String read) {
+        node.query(READ + read, QueryPolicy.LINEARIZABLE, Optional.empty(), Optional.empty());
     }
 
     void settle() {
@@ -118,7 +137,24 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
 
     Json entry(long index, long prevTerm) {
         var entry = node.state().log().getLogEntry(index);
-        return entry == null ? null : Words.entry(entry);
+        return entry == null ? disk.compacted(index) : Words.entry(entry);
+    }
+
+    List<Json> applied() {
+        addChanges(node.state().lastApplied());
+        return machine;
+    }
+
+    /** The library applies changes of the members by itself. */
+    private void addChanges(long last) {
+        while (machine.size() < last && entry(machine.size() + 1, 0).containsKey("configuration")) {
+            machine.add(entry(machine.size() + 1, 0));
+        }
+    }
+
+    /** The clock moves only by whole leases, so a time is either now or expired. */
+    Object hashed(String field, Object value) {
+        return field.endsWith("Timestamp") ? value.equals(now.toEpochMilli()) : value;
     }
 
     private boolean isLeader() {
@@ -155,17 +191,26 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         return true;
     }
 
-    public Object runOperation(long index, Object value) {
-        if (!value.equals(NO_OP)) applied += value + " ";
+    public Object runOperation(long index, Object operation) {
+        var value = (String) operation;
+        if (value.startsWith(READ)) {
+            answer(value.substring(READ.length()), applied().size());
+        } else {
+            addChanges(index - 1);
+            machine.add(Json.entry(node.state().log().getLogEntry(index).getTerm(), value));
+        }
         return value;
     }
 
     public void takeSnapshot(long index, Consumer<Object> chunks) {
-        chunks.accept(applied);
+        addChanges(index);
+        chunks.accept(List.copyOf(machine));
     }
 
+    @SuppressWarnings("unchecked")
     public void installSnapshot(long index, List<Object> chunks) {
-        applied = (String) chunks.get(0);
+        machine.clear();
+        machine.addAll((List<Json>) chunks.get(0));
     }
 
     public Object getNewTermOperation() {

@@ -24,6 +24,12 @@ final class Disk implements RaftStore {
         return endpoint == null;
     }
 
+    /** Returns an entry of the snapshot. */
+    Json compacted(long index) {
+        var chunk = (SnapshotChunk) ((List<?>) snapshot.getOperation()).get(0);
+        return (Json) ((List<?>) chunk.getOperation()).get((int) index - 1);
+    }
+
     RestoredRaftState read() {
         return new RestoredRaftState(endpoint, founders, term, snapshot, List.copyOf(entries.values()));
     }

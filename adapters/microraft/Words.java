@@ -30,10 +30,9 @@ final class Words {
         } else if (message instanceof PreVoteResponse m) {
             return Json.message("PreVoteResponse", term, "granted", m.isGranted());
         } else if (message instanceof VoteRequest m) {
-            return Json.message("RequestVote", term)
-                    .with("last_index", m.getLastLogIndex(), "last_term", m.getLastLogTerm());
+            return Json.voteRequest(term, m.getLastLogIndex(), m.getLastLogTerm());
         } else if (message instanceof VoteResponse m) {
-            return Json.message("RequestVoteResponse", term, "granted", m.isGranted());
+            return Json.voteResponse(term, m.isGranted());
         } else if (message instanceof AppendEntriesRequest m) {
             var entries = m.getLogEntries().stream().map(Words::entry).toList();
             return Json.append(term, m.getPreviousLogIndex(), m.getPreviousLogTerm(), entries, m.getCommitIndex());

@@ -17,7 +17,7 @@ import java.util.*;
 import java.util.concurrent.ExecutorService;
 
 /** A SOFAJRaft node. Term, vote and snapshots are in the library's own files. */
-final class Adapter extends Server {
+final class Adapter extends TestedServer {
     private final class Machine extends StateMachineAdapter {
         private static final String FILE = "applied";
 
@@ -57,7 +57,8 @@ final class Adapter extends Server {
     public static void main(String[] arguments) throws Exception {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
         OneThread.install(GROUP);
-        new Cluster(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", Adapter::new), arguments).serve();
+        var can = List.of("change");
+        serve(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", can, List.of(), Adapter::new), arguments);
     }
 
     Adapter(Cluster cluster, String name) {
@@ -65,11 +66,12 @@ final class Adapter extends Server {
     }
 
     void start() {
+        applied = "";
         var options = new NodeOptions();
         options.setFsm(new Machine());
         options.setElectionTimeoutMs(ELECTION_TIMEOUT_MS);
-        options.setRaftMetaUri(cluster.folder.resolve("meta" + name).toString());
-        if (cluster.compacts) options.setSnapshotUri(cluster.folder.resolve("snapshots" + name).toString());
+        options.setRaftMetaUri(cluster.folder().resolve("meta" + name).toString());
+        if (compacts) options.setSnapshotUri(cluster.folder().resolve("snapshots" + name).toString());
         options.getRaftOptions().setSync(false);
         options.getRaftOptions().setMaxEntriesSize(2);
         options.getRaftOptions().setDisruptorBufferSize(1024);

@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from raftproof.conformance import (
         ScriptedCluster,
         judge_lockstep,
+        judge_lockstep_suite,
         judge_script,
         judge_trace,
         replay_lockstep,
@@ -113,6 +114,7 @@ __all__ = [
     "html_report",
     "judge_history",
     "judge_lockstep",
+    "judge_lockstep_suite",
     "judge_script",
     "judge_trace",
     "leads_to",

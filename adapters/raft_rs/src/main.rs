@@ -1,42 +1,30 @@
-//! tikv/raft-rs as an adapter for lockstep: `raft-rs-adapter [OPTION ...]`.
+//! tikv/raft-rs as an adapter: `raft-rs-adapter [OPTION ...]`.
 //!
-//! docs/guides/lockstep.md describes the protocol. `words.rs` translates the library's messages and entries. There is no
-//! real time: only the requests `timeout` and `heartbeat` tick a server.
+//! `server.rs` calls the library, and `words.rs` translates its messages and entries.
 
-mod cluster;
 mod server;
 mod words;
 
-use std::io::{self, BufRead, Write};
+use kit::Library;
 
-use cluster::{Cluster, Options};
+use server::{Adapter, Options};
 
-fn main() -> io::Result<()> {
-    let mut cluster = Cluster::new(options());
-    let mut out = io::stdout().lock();
-    for line in io::stdin().lock().lines() {
-        let request = serde_json::from_str(&line?)?;
-        writeln!(out, "{}", cluster.ask(&request))?;
-        out.flush()?;
+const OPTIONS: [&str; 4] = ["--pre-vote", "--check-quorum", "--small-messages", "--step-down-on-removal"];
+
+fn main() {
+    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    if let Some(unknown) = arguments.iter().find(|argument| !OPTIONS.contains(&argument.as_str())) {
+        eprintln!("{unknown} is not one of {}", OPTIONS.join(", "));
+        std::process::exit(2);
     }
-    Ok(())
-}
+    let [pre_vote, check_quorum, small_messages, step_down_on_removal] =
+        OPTIONS.map(|option| arguments.iter().any(|argument| argument == option));
+    let options = Options { pre_vote, check_quorum, small_messages, step_down_on_removal };
 
-const NAMES: &str = "--pre-vote, --check-quorum, --compact, --small-messages";
-
-fn options() -> Options {
-    let mut options = Options::default();
-    for argument in std::env::args().skip(1) {
-        match argument.as_str() {
-            "--pre-vote" => options.pre_vote = true,
-            "--check-quorum" => options.check_quorum = true,
-            "--compact" => options.compact = true,
-            "--small-messages" => options.small_messages = true,
-            _ => {
-                eprintln!("{argument} is not one of {NAMES}");
-                std::process::exit(2);
-            }
-        }
+    let mut can = vec!["run", "applied", "pre_vote", "batch", "change", "learners", "compact", "read", "transfer"];
+    if check_quorum {
+        can.extend(["check_quorum", "hears_leader"]);
     }
-    options
+    let name = arguments.iter().fold("raft-rs 0.7.0".to_string(), |name, option| name + ", " + &option[2..]);
+    kit::serve(Library::new(&name, &can), |setup| Adapter::new(setup, options));
 }

@@ -1,189 +1,294 @@
-//! One server: the library's RawNode, its disk, and what was last told of it.
+//! One server: the library's RawNode, its disk and its state machine.
 
-use raft::eraftpb::{Message, MessageType};
+use std::collections::BTreeMap;
+use std::fmt;
+
+use kit::{Body, Entry, Host, Id, Server, Setup, State};
+use protobuf::Message as _;
+use raft::eraftpb::{self as pb, ConfChange, ConfChangeType, EntryType, Message, MessageType};
 use raft::storage::MemStorage;
-use raft::{Config, ProgressState, RawNode, SnapshotStatus, StateRole, Storage};
-use serde_json::{json, Map, Value};
+use raft::{Config, GetEntriesContext, ProgressState, RawNode, SnapshotStatus, StateRole, Storage};
 use slog::{o, Discard, Logger};
 
-use crate::cluster::Options;
-use crate::words::{self, Told};
+use crate::words;
 
-/// Ticks. A leader sends heartbeats in each.
-const HEARTBEAT_TICK: usize = 1;
-const ELECTION_TICK: usize = 3;
+/// A leader sends heartbeats in each tick.
+const ELECTION_TICKS: usize = 3;
 
-/// Entries that are kept when a log is cut down.
-const KEPT: u64 = 2;
-
-const BYTES_OF_A_MESSAGE: u64 = 1 << 20;
-
-pub struct Server {
-    id: u64,
-    options: Options,
-    /// Shared with the node: what is in it is on disk, and stays there when the node is gone.
-    disk: MemStorage,
-    node: Option<RawNode<MemStorage>>,
-    /// The whole log, from index 1, also where the library has cut it.
-    log: Vec<Told>,
-    /// Log and state as they were told last.
-    told_log: Vec<Told>,
-    told_state: Value,
+#[derive(Clone, Copy)]
+pub struct Options {
+    pub pre_vote: bool,
+    pub check_quorum: bool,
+    /// Send at most one entry in a message.
+    pub small_messages: bool,
+    /// The library leaves this to the application.
+    pub step_down_on_removal: bool,
 }
 
-impl Server {
-    pub fn new(id: u64, voters: &[u64], options: Options) -> Self {
-        let disk = MemStorage::new_with_conf_state((voters.to_vec(), Vec::new()));
-        let (log, told_log) = (Vec::new(), Vec::new());
-        Server { id, options, disk, node: None, log, told_log, told_state: Value::Null }
-    }
+pub struct Adapter {
+    options: Options,
+    /// Shared with the node, and outlives it.
+    disk: MemStorage,
+    /// The state machine is the list of its entries, and so is a snapshot. It is on the disk, as in TiKV.
+    machine: Vec<Entry>,
+    node: Option<RawNode<MemStorage>>,
+    /// Confirmed, and waiting until this index is applied.
+    reads: BTreeMap<String, u64>,
+}
 
-    pub fn is_up(&self) -> bool {
-        self.node.is_some()
-    }
-
-    /// Start with what is on the disk.
-    pub fn start(&mut self) {
-        let config = Config {
-            id: self.id,
-            applied: self.disk.first_index().expect("a disk in memory can be read") - 1,
-            heartbeat_tick: HEARTBEAT_TICK,
-            election_tick: ELECTION_TICK,
-            max_size_per_msg: if self.options.small_messages { 0 } else { BYTES_OF_A_MESSAGE },
-            pre_vote: self.options.pre_vote,
-            check_quorum: self.options.check_quorum,
-            ..Default::default()
-        };
-        let logger = Logger::root(Discard, o!());
-        self.node = Some(RawNode::new(&config, self.disk.clone(), &logger).expect("the configuration is valid"));
-    }
-
-    pub fn crash(&mut self) {
-        self.node = None;
-    }
-
-    /// Let one of the ticks pass of which an election timeout has ELECTION_TICK; tell whether it has run out with it.
-    ///
-    /// The library draws the length of the timeout; here it is always the shortest, so that runs can be repeated. A
-    /// leader asks itself at its end whether it has heard from a quorum, and sends heartbeats meanwhile.
-    pub fn tick_towards_election(&mut self) -> bool {
-        let Some(node) = &mut self.node else { return true };
-        if node.raft.state == StateRole::Leader && !self.options.check_quorum {
-            return true;
+/// The library's types show too little, so this lists their fields. It leaves out the election timer, which each input
+/// sets, and the constants.
+impl fmt::Debug for Adapter {
+    fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
+        let saved = self.disk.initial_state().unwrap();
+        let mut out = formatter.debug_struct("Adapter");
+        out.field("hard_state", &saved.hard_state).field("members", &words::members(&saved.conf_state));
+        out.field("first_index", &self.disk.first_index()).field("entries", &self.saved_entries());
+        out.field("machine", &self.machine).field("reads", &self.reads);
+        if let Some(raft) = self.node.as_ref().map(|node| &node.raft) {
+            let log = &raft.raft_log;
+            out.field("term", &raft.term).field("vote", &raft.vote).field("state", &raft.state);
+            out.field("leader_id", &raft.leader_id).field("lead_transferee", &raft.lead_transferee);
+            out.field("pending_conf_index", &raft.pending_conf_index).field("promotable", &raft.promotable());
+            out.field("pending_request_snapshot", &raft.pending_request_snapshot).field("read_only", &raft.read_only);
+            out.field("committed", &log.committed).field("persisted", &log.persisted).field("applied", &log.applied);
+            out.field("offset", &log.unstable.offset).field("heartbeat_elapsed", &raft.heartbeat_elapsed());
+            out.field("progress", &BTreeMap::from_iter(raft.prs().iter())).field("votes", raft.prs().votes());
+            out.field("conf", raft.prs().conf());
         }
-        node.raft.set_randomized_election_timeout(ELECTION_TICK);
+        out.finish()
+    }
+}
+
+impl Adapter {
+    pub fn new(setup: &Setup, options: Options) -> Self {
+        let disk = MemStorage::new_with_conf_state((setup.first_members.clone(), Vec::new()));
+        Adapter { options, disk, machine: Vec::new(), node: None, reads: BTreeMap::new() }
+    }
+
+    fn node(&mut self) -> &mut RawNode<MemStorage> {
+        self.node.as_mut().expect("a crashed server gets only restart")
+    }
+
+    fn is_leader(&mut self) -> bool {
+        self.node().raft.state == StateRole::Leader
+    }
+
+    fn saved_entries(&self) -> Vec<pb::Entry> {
+        let (first, last) = (self.disk.first_index().unwrap(), self.disk.last_index().unwrap());
+        if first > last {
+            return Vec::new();
+        }
+        self.disk.entries(first, last + 1, None, GetEntriesContext::empty(false)).unwrap()
+    }
+
+    /// Tick once, after this much of the election timeout. The library draws its length; here it is the shortest.
+    fn tick_after(&mut self, elapsed: usize) {
+        let node = self.node();
+        node.raft.election_elapsed = elapsed;
+        node.raft.set_randomized_election_timeout(ELECTION_TICKS);
         node.tick();
-        node.raft.election_elapsed == 0
     }
 
-    pub fn let_heartbeat_interval_pass(&mut self) {
-        let Some(node) = &mut self.node else { return };
-        if node.raft.state != StateRole::Leader {
-            return;
-        }
-        let peers = node.raft.prs().iter();
-        let awaiting = peers.filter(|(_, progress)| progress.state == ProgressState::Snapshot);
-        for id in awaiting.map(|(&id, _)| id).collect::<Vec<_>>() {
-            // A transport says whether a snapshot has arrived. Who hears nothing sends it again
-            node.report_snapshot(id, SnapshotStatus::Failure);
-        }
-        node.tick();
-    }
-
-    /// Propose a value. That there is no leader is no failure: it is dropped.
-    pub fn propose(&mut self, value: &str) {
-        if let Some(node) = &mut self.node {
-            let _ = node.propose(Vec::new(), value.as_bytes().to_vec());
-        }
-    }
-
-    /// Hand over a message. An error says that the message was dropped, as one may be.
-    pub fn receive(&mut self, message: Message) {
-        if let Some(node) = &mut self.node {
-            let _ = node.step(message);
-        }
-    }
-
-    /// Do what the library's Ready asks for, in its order: first everything to disk, then the messages.
-    pub fn finish(&mut self) -> Vec<Message> {
+    /// Do what the library's Ready asks for: first everything to disk, then the messages.
+    fn work(&mut self, host: &mut Host<Self>) {
         let mut sent = Vec::new();
-        let Some(node) = &mut self.node else { return sent };
-        while node.has_ready() {
-            let mut ready = node.ready();
+        while self.node().has_ready() {
+            let mut ready = self.node().ready();
             if !ready.snapshot().is_empty() {
-                self.log = words::told_from_bytes(&ready.snapshot().data);
-                self.disk.wl().apply_snapshot(ready.snapshot().clone()).expect("a snapshot is never older");
+                self.machine = serde_json::from_slice(&ready.snapshot().data).unwrap();
+                self.disk.wl().apply_snapshot(ready.snapshot().clone()).unwrap();
             }
-            self.disk.wl().append(ready.entries()).expect("entries follow on the log");
+            self.disk.wl().append(ready.entries()).unwrap();
             if let Some(hard_state) = ready.hs() {
                 self.disk.wl().set_hardstate(hard_state.clone());
             }
-            sent.extend(ready.take_messages());
-            sent.extend(ready.take_persisted_messages());
-            let mut light = node.advance(ready);
+            for read in ready.take_read_states() {
+                self.reads.insert(String::from_utf8(read.request_ctx).unwrap(), read.index);
+            }
+            sent.extend(ready.take_messages().into_iter().chain(ready.take_persisted_messages()));
+            self.apply(ready.take_committed_entries());
+            let mut light = self.node().advance(ready);
             if let Some(commit) = light.commit_index() {
                 self.disk.wl().mut_hard_state().set_commit(commit);
             }
             sent.extend(light.take_messages());
-            node.advance_apply();
+            self.apply(light.take_committed_entries());
+            self.node().advance_apply();
         }
-        let start = node.raft.raft_log.first_index() as usize - 1;
-        self.log.truncate(start);
-        self.log.extend(node.raft.raft_log.all_entries().iter().map(words::told));
-        for message in &mut sent {
+        let applied = self.machine.len();
+        self.reads.retain(|name, &mut index| {
+            let is_waiting = index > applied as u64;
+            if !is_waiting {
+                host.answer(name, applied);
+            }
+            is_waiting
+        });
+        sent.sort_by_key(|message| message.to); // the library iterates over a hash table
+        for mut message in sent {
             if message.get_msg_type() == MessageType::MsgSnapshot {
-                let snapshot = message.mut_snapshot();
-                let index = snapshot.get_metadata().index as usize;
-                snapshot.data = words::bytes_of(&self.log[..index]).into();
+                self.fill(message.mut_snapshot(), &host.setup);
+            }
+            host.send(message.to, message);
+        }
+    }
+
+    fn apply(&mut self, entries: Vec<pb::Entry>) {
+        for entry in entries {
+            self.machine.push(words::entry(&entry));
+            if entry.get_entry_type() == EntryType::EntryConfChange {
+                let members = self.node().apply_conf_change(&ConfChange::parse_from_bytes(&entry.data).unwrap());
+                self.disk.wl().set_conf_state(members.unwrap());
             }
         }
-        self.compact();
-        sent
-    }
-
-    /// What the server knows, as a trace has it.
-    pub fn state(&self, names: &[String]) -> Value {
-        let Some(node) = &self.node else { return Value::Null };
-        let raft = &node.raft;
-        let mut state = json!({
-            "term": raft.term,
-            "vote": if raft.vote == 0 { Value::Null } else { names[raft.vote as usize - 1].clone().into() },
-            "role": words::role(raft.state),
-            "commit": raft.raft_log.committed,
-            "last": raft.raft_log.last_index(),
-        });
-        if raft.state == StateRole::Leader {
-            let others = raft.prs().iter().filter(|(&id, _)| id != self.id);
-            let known = others.map(|(&id, progress)| (names[id as usize - 1].clone(), progress.matched.into()));
-            state["match"] = Value::from(known.collect::<Map<_, _>>());
+        if self.options.step_down_on_removal && self.is_leader() && !self.node().raft.promotable() {
+            let raft = &mut self.node().raft;
+            raft.become_follower(raft.term, raft::INVALID_ID);
         }
-        state
     }
 
-    /// Tell whether a state differs from the last one that was told, and take note of it.
-    pub fn has_changed(&mut self, state: &Value) -> bool {
-        let has_changed = self.told_state != *state;
-        self.told_state = state.clone();
-        has_changed
+    /// MemStorage makes a snapshot without data, and with the latest members.
+    fn fill(&self, snapshot: &mut pb::Snapshot, setup: &Setup) {
+        let entries = &self.machine[..snapshot.get_metadata().index as usize];
+        let members = match entries.iter().rev().find_map(|entry| entry.members.clone()) {
+            Some(members) => (Vec::from_iter(members.voters), Vec::from_iter(members.learners)),
+            None => (setup.first_members.clone(), Vec::new()),
+        };
+        snapshot.mut_metadata().set_conf_state(members.into());
+        snapshot.data = serde_json::to_vec(entries).unwrap().into();
+    }
+}
+
+// In these inputs, an error of the library is a refusal, which is allowed.
+impl Server for Adapter {
+    type Message = Message;
+
+    fn start(&mut self, host: &mut Host<Self>) {
+        let is_small = self.options.small_messages || host.setup.batch == Some(1);
+        let config = Config {
+            id: host.setup.id,
+            applied: self.machine.len() as u64,
+            heartbeat_tick: 1,
+            election_tick: ELECTION_TICKS,
+            max_size_per_msg: if is_small { 0 } else { 1 << 20 },
+            pre_vote: self.options.pre_vote || host.setup.pre_vote,
+            check_quorum: self.options.check_quorum,
+            ..Default::default()
+        };
+        self.node = Some(RawNode::new(&config, self.disk.clone(), &Logger::root(Discard, o!())).unwrap());
+        self.work(host);
     }
 
-    /// How the log differs from what was told last; None if it does not.
-    pub fn log_change(&mut self) -> Option<Value> {
-        let change = words::change(&self.told_log, &self.log);
-        self.told_log = self.log.clone();
-        change
+    fn crash(&mut self) {
+        self.node = None;
+        self.reads.clear();
     }
 
-    pub fn term(&self) -> u64 {
-        self.node.as_ref().map_or(0, |node| node.raft.term)
-    }
-
-    /// Cut the log down. What is in a snapshot is the log itself: the state machine remembers all that it has applied.
-    fn compact(&mut self) {
-        let Some(node) = &self.node else { return };
-        let applied = node.raft.raft_log.applied;
-        if self.options.compact && applied > KEPT {
-            self.disk.wl().compact(applied - KEPT + 1).expect("the entries are there");
+    fn timeout(&mut self, host: &mut Host<Self>) {
+        if !self.is_leader() {
+            self.tick_after(ELECTION_TICKS);
+            self.work(host);
         }
+    }
+
+    fn heartbeat(&mut self, host: &mut Host<Self>) {
+        if !self.is_leader() {
+            return;
+        }
+        let peers = self.node().raft.prs().iter();
+        let awaiting = peers.filter(|(_, progress)| progress.state == ProgressState::Snapshot);
+        for id in awaiting.map(|(&id, _)| id).collect::<Vec<_>>() {
+            self.node().report_snapshot(id, SnapshotStatus::Failure); // a transport reports this after a timeout
+        }
+        self.tick_after(0);
+        self.work(host);
+    }
+
+    /// Two election timeouts pass: the first one forgets who has answered.
+    fn check_quorum(&mut self, host: &mut Host<Self>) {
+        for _ in 0..2 {
+            if self.is_leader() {
+                self.tick_after(ELECTION_TICKS);
+            }
+        }
+        self.work(host);
+    }
+
+    fn propose(&mut self, host: &mut Host<Self>, value: &str) {
+        let _ = self.node().propose(Vec::new(), value.into());
+        self.work(host);
+    }
+
+    fn receive(&mut self, host: &mut Host<Self>, message: Message) {
+        self.node().raft.election_elapsed = if host.hears_leader { 0 } else { ELECTION_TICKS };
+        let _ = self.node().step(message);
+        self.work(host);
+    }
+
+    fn read(&mut self, host: &mut Host<Self>, name: &str) {
+        self.node().read_index(name.into());
+        self.work(host);
+    }
+
+    fn transfer(&mut self, host: &mut Host<Self>, to: Id) {
+        self.node().transfer_leader(to);
+        self.work(host);
+    }
+
+    /// The context of the entry gets the new members. They are right if the change is appended: the library drops it
+    /// unless all earlier ones are applied.
+    fn change(&mut self, host: &mut Host<Self>, member: Id, to: &str) {
+        let mut members = self.state().members.unwrap();
+        members.voters.remove(&member);
+        members.learners.remove(&member);
+        let (change_type, joined) = match to {
+            "voter" => (ConfChangeType::AddNode, Some(&mut members.voters)),
+            "learner" => (ConfChangeType::AddLearnerNode, Some(&mut members.learners)),
+            _ => (ConfChangeType::RemoveNode, None),
+        };
+        joined.map(|servers| servers.insert(member));
+        if self.is_leader() && !members.voters.is_empty() {
+            let change = ConfChange { change_type, node_id: member, ..Default::default() };
+            let _ = self.node().propose_conf_change(serde_json::to_vec(&members).unwrap(), change);
+            self.work(host);
+        }
+    }
+
+    /// MemStorage forgets the term of the last compacted entry, unless it comes as a snapshot.
+    fn compact(&mut self, _: &mut Host<Self>) {
+        let applied = self.machine.len() as u64;
+        if applied >= self.disk.first_index().unwrap() {
+            let rest: Vec<_> = self.saved_entries().into_iter().filter(|entry| entry.index > applied).collect();
+            let snapshot = self.disk.snapshot(0, 0).unwrap();
+            self.disk.wl().apply_snapshot(snapshot).unwrap();
+            self.disk.wl().append(&rest).unwrap();
+        }
+    }
+
+    fn state(&self) -> State {
+        let raft = &self.node.as_ref().unwrap().raft;
+        let others = raft.prs().iter().filter(|(&id, _)| id != raft.id);
+        State {
+            term: raft.term,
+            vote: (raft.vote != raft::INVALID_ID).then_some(raft.vote),
+            role: words::role(raft.state),
+            commit: raft.raft_log.committed,
+            last: raft.raft_log.last_index(),
+            matched: (raft.state == StateRole::Leader).then(|| others.map(|(&id, one)| (id, one.matched)).collect()),
+            members: Some(words::members(&raft.prs().conf().to_conf_state())),
+        }
+    }
+
+    fn log(&self) -> Vec<Entry> {
+        let compacted = &self.machine[..self.disk.first_index().unwrap() as usize - 1];
+        compacted.iter().cloned().chain(self.saved_entries().iter().map(words::entry)).collect()
+    }
+
+    fn applied(&self) -> Vec<Entry> {
+        self.machine.clone()
+    }
+
+    fn describe(message: &Message) -> (u64, Body) {
+        (message.term, words::body(message))
     }
 }

@@ -30,13 +30,15 @@ final class Raft {
     int term, vote, commit;
     final List<Entry> log;
     private final int id, size;
+    private final int batch; // the most entries in a message; 0 is no limit
     private final Io io;
     private final Set<Integer> votes = new HashSet<>();
     private final int[] next, match;
 
-    Raft(int id, int size, Durable saved, Io io) {
+    Raft(int id, int size, int batch, Durable saved, Io io) {
         this.id = id;
         this.size = size;
+        this.batch = batch;
         this.io = io;
         term = saved.term;
         vote = saved.vote;
@@ -142,7 +144,8 @@ final class Raft {
 
     private void sendEntries(int to) {
         int prev = next[to] - 1;
-        send(to, new AppendEntries(prev, termAt(prev), List.copyOf(log.subList(prev, log.size())), commit));
+        int end = batch == 0 ? log.size() : Math.min(prev + batch, log.size());
+        send(to, new AppendEntries(prev, termAt(prev), List.copyOf(log.subList(prev, end)), commit));
     }
 
     private void send(int to, Body body) {

@@ -1,12 +1,21 @@
 """Judge whether the steps of another implementation of Raft follow the specification.
 
-`trace` judges a recorded run. `lockstep` drives a running implementation at random, `scripts` by hand. `vectors` writes
-steps for the implementation's own tests.
+`trace` judges a recorded run. `lockstep` drives a running implementation at random, `scripts` by hand, and the `suite`
+in all ways that we know. `exploration` visits all its states. `vectors` writes steps for its own tests.
 """
 
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep
 from raftproof.conformance.scripts.api import judge_script
 from raftproof.conformance.scripts.cluster import ScriptedCluster, scripted
+from raftproof.conformance.suite.api import judge_lockstep_suite
 from raftproof.conformance.trace.api import judge_trace
 
-__all__ = ["ScriptedCluster", "judge_lockstep", "judge_script", "judge_trace", "replay_lockstep", "scripted"]
+__all__ = [
+    "ScriptedCluster",
+    "judge_lockstep",
+    "judge_lockstep_suite",
+    "judge_script",
+    "judge_trace",
+    "replay_lockstep",
+    "scripted",
+]

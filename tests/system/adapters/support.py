@@ -31,7 +31,7 @@ def deliver_oldest(cluster: ScriptedCluster, sender: str, to: str) -> None:
 
 
 def applied(cluster: ScriptedCluster, server: str) -> list[str]:
-    """Return the values that a Java library has given to its state machine. This request is not in the protocol."""
+    """Return the values that jgroups-raft or SOFAJRaft has given to its state machine, by a special request."""
     return cluster.adapter.ask({"do": "applied", "server": server})["applied"].split()
 
 

@@ -12,7 +12,7 @@ from tests.system.adapters.support import (
 
 @pytest.mark.parametrize(("servers", "options"), [(3, ()), (5, ("-check-quorum", "-observers"))])
 def test_it_is_accepted(servers: int, options: tuple[str, ...]) -> None:
-    judgement = judge_lockstep(adapter("dragonboat", "-compact", *options), servers, 1200, seed=1, spares=2)
+    judgement = judge_lockstep(adapter("dragonboat", *options), servers, 1200, seed=1, spares=2)
     assert judgement.is_accepted, str(judgement)
 
 

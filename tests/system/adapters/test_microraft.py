@@ -3,22 +3,25 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep, judge_lockstep_suite, scripted
 from tests.support.toolchains import adapter
-from tests.system.adapters.support import (
-    applied,
-)
 
 
 @pytest.mark.parametrize("servers", [3, 5])
 def test_fixed_members_violate_no_property(servers: int) -> None:
-    judgement = judge_lockstep(adapter("microraft", "--compact"), servers, 1200, seed=1, allow=["repeat-vote"])
+    judgement = judge_lockstep(adapter("microraft"), servers, 1200, seed=1, allow=["repeat-vote"])
     assert judgement.is_accepted, str(judgement)
 
 
 def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
-    judgement = judge_lockstep(adapter("microraft", "--compact"), 3, 1200, seed=1, spares=2)
+    judgement = judge_lockstep(adapter("microraft"), 3, 1200, seed=1, spares=2)
     assert "commit-without-a-quorum" in [difference.condition for difference in judgement.unsafe], str(judgement)
+
+
+def test_the_suite_rejects_both_safety_bugs() -> None:
+    report = str(judge_lockstep_suite(adapter("microraft"), servers=4, effort=0.2))
+    assert "breaks Leader Completeness" in report
+    assert "breaks Election Safety" in report
 
 
 def test_a_fault_is_found() -> None:
@@ -36,7 +39,8 @@ def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:
         cluster.ask("timeout", "1")
         cluster.elect("1", "13")
         cluster.replicate("1", "13", "b")
-        assert [applied(cluster, server) for server in "1234"] == [["b"], ["a"], ["b"], ["a"]]
+        applied = {step.server: step.applied.entries[-1].data for step in cluster.steps if step.applied}
+        assert applied == {"1": "b", "2": "a", "3": "b", "4": "a"}
 
 
 def test_a_removed_candidate_counts_its_own_vote() -> None:

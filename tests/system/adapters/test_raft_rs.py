@@ -17,8 +17,7 @@ OPTIONS = {
     "plain": (),
     "pre-vote": ("--pre-vote",),
     "check-quorum": ("--check-quorum",),
-    "snapshots": ("--compact",),
-    "all": ("--pre-vote", "--check-quorum", "--compact"),
+    "all": ("--pre-vote", "--check-quorum", "--small-messages"),
 }
 
 
@@ -36,12 +35,13 @@ def test_answers_are_read_and_depend_on_the_requests_only(option: str) -> None:
 
 
 def test_a_follower_that_is_behind_gets_a_snapshot() -> None:
-    with scripted(adapter("raft_rs", "--compact"), strict=True) as cluster:
+    with scripted(adapter("raft_rs"), strict=True) as cluster:
         cluster.elect("1", "12")
         for number in range(6):
             cluster.ask("propose", "1", value=f"w{number}")
             cluster.exchange("1", "2")
         cluster.take("1", "3")
+        cluster.ask("compact", "1")
         cluster.ask("heartbeat", "1")
         sent = Counter[str]()
         for _ in range(4):

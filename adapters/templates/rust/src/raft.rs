@@ -2,21 +2,21 @@
 
 use std::collections::BTreeSet;
 
-#[derive(Clone, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct Entry {
     pub term: u64,
     pub data: String,
 }
 
 /// The state that survives a crash. Servers count from 1.
-#[derive(Clone, Default)]
+#[derive(Clone, Debug, Default)]
 pub struct Durable {
     pub term: u64,
     pub vote: Option<usize>,
     pub log: Vec<Entry>,
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub enum Body {
     RequestVote { last_index: usize, last_term: u64 },
     RequestVoteResponse { granted: bool },
@@ -24,7 +24,7 @@ pub enum Body {
     AppendEntriesResponse { success: bool, index: usize },
 }
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub struct Message {
     pub from: usize,
     pub to: usize,
@@ -33,12 +33,13 @@ pub struct Message {
 }
 
 /// Work for the application, to be done in order. `Save` includes the fsync.
+#[derive(Debug)]
 pub enum Effect {
     Save(Durable),
     Send(Message),
 }
 
-#[derive(Default, PartialEq)]
+#[derive(Debug, Default, PartialEq)]
 pub enum Role {
     #[default]
     Follower,
@@ -46,7 +47,7 @@ pub enum Role {
     Leader,
 }
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Raft {
     pub state: Durable,
     pub role: Role,
@@ -54,14 +55,16 @@ pub struct Raft {
     pub effects: Vec<Effect>,
     id: usize,
     size: usize,
+    /// The most entries in a message.
+    batch: Option<usize>,
     votes: BTreeSet<usize>,
     next: Vec<usize>,
     matched: Vec<usize>,
 }
 
 impl Raft {
-    pub fn new(id: usize, size: usize, state: Durable) -> Self {
-        Raft { id, size, state, ..Raft::default() }
+    pub fn new(id: usize, size: usize, batch: Option<usize>, state: Durable) -> Self {
+        Raft { id, size, batch, state, ..Raft::default() }
     }
 
     pub fn timeout(&mut self) {
@@ -170,7 +173,8 @@ impl Raft {
 
     fn send_entries(&mut self, to: usize) {
         let prev_index = self.next[to] - 1;
-        let (prev_term, entries) = (self.term_at(prev_index), self.state.log[prev_index..].to_vec());
+        let prev_term = self.term_at(prev_index);
+        let entries = self.state.log[prev_index..].iter().take(self.batch.unwrap_or(usize::MAX)).cloned().collect();
         self.send(to, Body::AppendEntries { prev_index, prev_term, entries, commit: self.commit });
     }
 

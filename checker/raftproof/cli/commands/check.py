@@ -195,6 +195,10 @@ def check(
     return check_suite(options)
 
 
+def library_mode(network: Network) -> Mode:
+    return "merging" if network is Network.DUPLICATING else "exact"
+
+
 def refuse_given(options: Mapping[str, object], reason: str) -> None:
     for option, value in options.items():
         if value is not None:
@@ -249,11 +253,13 @@ def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOp
     capabilities = capabilities_of_command(library.command, library.timeout)
     suite = fitted_suite(SUITE, capabilities)
     if list_only:
-        typer.echo(suite_as_commands(suite.explorations, ["--adapter", library.command]))
+        typer.echo(
+            suite_as_commands(suite.explorations, ["--adapter", library.command], library_mode(capabilities.network))
+        )
         return SUCCESS
 
     def problem_within(bounds: Bounds, witnesses: Collection[str] | None) -> LibraryCheck:
-        mode = options.mode or ("merging" if bounds.network is Network.DUPLICATING else "exact")
+        mode = options.mode or library_mode(bounds.network)
         return replace(library, bounds=bounds, properties=property_names(bounds, options.only, witnesses), mode=mode)
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:

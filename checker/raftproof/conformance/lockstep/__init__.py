@@ -2,7 +2,7 @@
 
 From the outside in:
 
-- `api`: `judge_lockstep` and `replay_lockstep`, and the parts of their report. `seeds` repeats a judgement.
+- `api`: `judge_lockstep` and `replay_lockstep`, and their report. `findings` shrinks and lists rejections.
 - `driver`: divides the requests into runs. Each has random events from the `scheduler`, and ends with a `recovery`.
 - `run`: one cluster. It sends each event to the adapter, and each step of the response to the trace validator.
   `sent_messages` is its network, `activity` counts its elections and commits, `descriptions` puts events into words.

@@ -6,7 +6,7 @@ for the same seed: if only the reference achieves one of them, the answer is inc
 
 from collections import Counter
 
-from raftproof.refinement.steps import PreVoteResponse, RequestVoteResponse, TraceState, TraceStep
+from raftproof.refinement.steps import InstallSnapshot, PreVoteResponse, RequestVoteResponse, TraceState, TraceStep
 
 FIGURES = (
     "elections begun",
@@ -17,6 +17,8 @@ FIGURES = (
     "entries replicated",
     "entries committed",
     "entries overwritten",
+    "snapshots installed",
+    "reads answered",
     "restarts",
     "recoveries",
 )
@@ -34,6 +36,10 @@ class Activity:
         """Count a step; `before` is the state of its server, None at its first start."""
         self._count_elections(step, before)
         self._count_entries(step, before.last if before else 0)
+        if step.answers:
+            self.figures["reads answered"] += len(step.answers)
+        if isinstance(step.message, InstallSnapshot) and before is not None and step.state.commit > before.commit:
+            self.figures["snapshots installed"] += 1
         if step.event == "start" and before is not None:
             self.figures["restarts"] += 1
 

@@ -4,48 +4,38 @@ A judgement has up to four stages: random runs; the same runs of the reference, 
 enough; a search for the harm of its differences; and the shrinking of a rejected schedule.
 """
 
-import shlex
 import time
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Any
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.activity import FIGURES
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, ProgressCallback, differs, drive
+from raftproof.conformance.lockstep.findings import distinct_findings, finding_of, findings_in_words, schedule_in_words
 from raftproof.conformance.lockstep.harm_search import HarmSearch
 from raftproof.conformance.lockstep.protocol import Adapter
 from raftproof.conformance.lockstep.recovery import NEEDED_TO_RECOVER
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
-from raftproof.conformance.lockstep.schedules import (
-    SavedSchedule,
-    ScheduleShrinker,
-    read_schedule,
-    replay,
-    schedule_of,
-    write_schedule,
-)
+from raftproof.conformance.lockstep.schedules import SavedSchedule, read_schedule, replay
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.conformance.trace.network import network_named
 from raftproof.conformance.trace.validator import TraceValidator
-from raftproof.judgement import Judgement, Rejection
+from raftproof.judgement import Judgement
 from raftproof.model import Network
 from raftproof.wording import counted
-
-# The numbers of requests that a report shows at the two ends of a long schedule.
-SHOWN_FIRST = 10
-SHOWN_LAST = 30
 
 REQUESTS_NEEDED: Mapping[str, tuple[str, ...]] = {
     "client entries taken": ("propose",),
     "membership changes": ("change",),
     "restarts": ("crash", "restart"),
     "elections begun": ("timeout",),
+    "reads answered": ("read",),
+    "snapshots installed": ("compact",),
     "recoveries": NEEDED_TO_RECOVER,
 }
 """The requests that an adapter must support for each figure. Without them, the figure may be 0."""
@@ -67,7 +57,9 @@ def judge_lockstep(
     strict: bool = False,
     spares: int = 0,
 ) -> Judgement:
-    """Drive an implementation through elections, lost messages and crashes, and judge each of its steps.
+    """Drive one cluster of an implementation through random events, and judge each of its steps.
+
+    This takes seconds, and ends at the first rejection. `judge_lockstep_suite` finds more bugs.
 
     Args:
         command: The command that starts the implementation's adapter: see docs/guides/lockstep.md.
@@ -125,9 +117,8 @@ def judge_adapter(
     if run is None:
         return Judgement(f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, why=why)
     details = request_details(outcome)
-    place = f"request {run.requests:,} of run {outcome.runs}"
 
-    if run.rejection is None:
+    if not outcome.rejected:
         # The reference is limited in time only if the adapter has ended early: a complete run needs all its figures.
         reference_plan = replace(plan, network=run.network, max_seconds=plan.max_seconds if why else None)
         reference = drive(ReferenceAdapter(), reference_plan)
@@ -138,28 +129,25 @@ def judge_adapter(
             why = why or missing
         details |= figure_details(outcome, reference)
 
-    if run.rejection is None and outcome.schedules and not outcome.why:
+    if not outcome.rejected and outcome.schedules and not outcome.why:
         search = HarmSearch(adapter, plan, outcome)
-        run = search.broken_run(is_over) or run
-        place = f"request {search.requests:,} of a search that began with the differences"
+        search.search(is_over)
         details["search for a violation"] = f"{search.requests:,} further requests"
-        if run.rejection is None and not differs(outcome.differences):
+        if not outcome.rejected and not differs(outcome.differences):
             why = why or search.why
         shortest = search.first_difference()
-        if run.rejection is None and shortest is not None:
-            details |= saved_schedule(shortest, adapter, save, "lead to the first difference")
+        if not outcome.rejected and shortest is not None:
+            details |= findings_in_words([finding_of(shortest, "lead to the first difference")], adapter.name, save)
 
-    rejection = None
-    if run.rejection is not None:
-        rejection, schedule = shrink_rejection(run, place, plan, adapter, save)
-        details |= schedule
+    findings = distinct_findings(adapter, plan, outcome.rejected)
+    details |= findings_in_words(findings, adapter.name, save)
     return Judgement(
         subject=f"{run.implementation} in lockstep, seed {plan.seed}",
         checked=outcome.checked,
         unit="steps",
         against=TraceValidator.against,
         assumptions=run.validator.assumptions,
-        rejection=rejection,
+        rejection=findings[0].rejection if findings else None,
         why=why,
         details=details,
         seconds=time.monotonic() - started,
@@ -186,8 +174,9 @@ def figure_details(outcome: LockstepOutcome, reference: LockstepOutcome) -> dict
 def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
     """Return the first figure and the first recovery that only the reference achieved; "" if there is none."""
     reasons = []
+    lacking = {*outcome.unsupported, *(outcome.last.undeclared if outcome.last else ())}
     for figure in FIGURES:
-        is_supported = not any(do in outcome.unsupported for do in REQUESTS_NEEDED.get(figure, ()))
+        is_supported = lacking.isdisjoint(REQUESTS_NEEDED.get(figure, ()))
         if is_supported and reference.figures[figure] and not outcome.figures[figure]:
             reasons.append(
                 f"{figure}: 0, but {reference.figures[figure]:,} for the reference; "
@@ -201,42 +190,6 @@ def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
             "have not committed a new entry, unlike in the reference; all steps are allowed"
         )
     return ". Also, ".join(reasons)
-
-
-def shrink_rejection(
-    found: LockstepRun, place: str, plan: LockstepPlan, adapter: Adapter, save: Path | None
-) -> tuple[Rejection, dict[str, Any]]:
-    """Shrink the rejected schedule. Return the rejection at its end, and the details for the report."""
-    assert found.rejection is not None
-    shrinker = ScheduleShrinker(lambda: plan.begin(adapter, found.seed), found.rejection.rule, plan.shrink_requests)
-    run = shrinker.shrink(found.events)
-    details = {"found": f"{place}; shrunk in {counted(shrinker.runs, 'run')}"}
-    if run is None:
-        details["repeated"] = "no, the same requests did not break the rule again: the adapter is not deterministic"
-        run = found
-    length = "perhaps not all are necessary" if shrinker.is_exhausted else "none of them can be left out"
-    details.update(saved_schedule(run, adapter, save, f"break the rule; {length}"))
-    assert run.rejection is not None
-    return replace(run.rejection, where=f"{place}; request {len(run.events):,} of the shortest schedule"), details
-
-
-def saved_schedule(run: LockstepRun, adapter: Adapter, save: Path | None, effect: str) -> dict[str, str]:
-    """Save a schedule if there is a file for it; return it in words."""
-    details = schedule_in_words(run, effect)
-    if save:
-        write_schedule(schedule_of(run), save)
-        command = shlex.join(["raftproof", "judge", "lockstep", "--replay", str(save), "--adapter", adapter.name])
-        details["saved"] = f"{save}; to run it again: {command}"
-    return details
-
-
-def schedule_in_words(run: LockstepRun, effect: str) -> dict[str, str]:
-    """Return the schedule in words, one line for each event, without the middle of a long one."""
-    lines = [(f"  {number}", run.descriptions[event.number]) for number, event in enumerate(run.events, 1)]
-    if len(lines) > SHOWN_FIRST + 1 + SHOWN_LAST:
-        numbers = f"  {SHOWN_FIRST + 1} to {len(lines) - SHOWN_LAST}"
-        lines[SHOWN_FIRST:-SHOWN_LAST] = [(numbers, "not shown; the file of --save has all requests")]
-    return {"schedule": f"{len(run.events)} requests that {effect}", **dict(lines)}
 
 
 def replay_lockstep(

@@ -25,7 +25,13 @@ from raftproof.model import Network
 STEPS_OF_A_RUN = 400
 """Requests in a run if the number of runs is not given."""
 
+MAX_REJECTED = 8
+"""The most rejected runs that an outcome keeps: each has to be shrunk."""
+
 ProgressCallback = Callable[[int, float], None]
+
+Play = Callable[[LockstepRun, int, int, Callable[[], bool]], None]
+"""Chooses and executes the events of a run, like `play_random_events`."""
 
 
 @dataclass(frozen=True)
@@ -44,6 +50,8 @@ class LockstepPlan:
     strict: bool = False
     spares: int = 0
     options: ClusterOptions = NO_OPTIONS
+    goes_on: bool = False
+    """Whether more runs follow a rejected one."""
 
     def __post_init__(self) -> None:
         allowed_conditions(self.allow)
@@ -57,6 +65,11 @@ class LockstepPlan:
             raise UsageError(f"runs is too small: {self.runs}")
         if self.number_of_runs > self.steps:
             raise UsageError(f"{self.number_of_runs} runs need at least as many steps, not {self.steps}")
+
+    @property
+    def names(self) -> list[str]:
+        """The first members, followed by the spares."""
+        return [str(number) for number in range(1, self.servers + self.spares + 1)]
 
     @property
     def number_of_runs(self) -> int:
@@ -74,14 +87,12 @@ class LockstepPlan:
 
     def begin(self, adapter: Adapter, seed: int) -> LockstepRun:
         """Begin a run. Raises InconclusiveError if the adapter does not respond."""
-        names = [str(number) for number in range(1, self.servers + self.spares + 1)]
-        spares = names[self.servers :]
         return LockstepRun(
             adapter,
-            names,
+            self.names,
             seed,
             self.network,
-            spares=spares,
+            spares=self.names[self.servers :],
             allow=self.allow,
             strict=self.strict,
             options=self.options,
@@ -93,6 +104,13 @@ class DifferingRun(NamedTuple):
 
     seed: int
     events: list[LockstepEvent]
+
+
+class RejectedRun(NamedTuple):
+    """A run with a rejection, and where it happened, in words."""
+
+    run: LockstepRun
+    place: str
 
 
 @dataclass
@@ -110,7 +128,8 @@ class LockstepOutcome:
     unrecovered: list[int] = field(default_factory=list)
     """The numbers of the runs that did not recover, from 1."""
     last: LockstepRun | None = None
-    """The last run; only this one can have a rejection."""
+    rejected: list[RejectedRun] = field(default_factory=list)
+    """The first rejected run of each kind."""
     why: str = ""
     """The reason if the runs ended early without a rejection."""
     differences: dict[str, Difference] = field(default_factory=dict)
@@ -123,25 +142,35 @@ class LockstepOutcome:
         """The requests that count as the `steps` of the plan."""
         return self.requests - self.recovery_requests
 
-    def add(self, run: LockstepRun, random_requests: int) -> None:
-        """Add a run. Its requests after the first `random_requests` were for the recovery."""
+    def add(self, run: LockstepRun, recovery_requests: int = 0) -> None:
+        """Add a finished run."""
+        self.last = run
+        self.runs += 1
         self.requests += run.requests
-        self.recovery_requests += max(0, run.requests - random_requests)
+        self.recovery_requests += recovery_requests
         self.checked += run.validator.checked
         self.figures.update(run.activity.figures)
         self.unsupported.update(run.unsupported)
         for name, found in run.validator.differences.items():
-            known = self.differences.get(name)
-            if known is None:
-                self.differences[name] = located(found, f"run {self.runs}")
+            if name not in self.differences:
                 self.schedules[name] = DifferingRun(run.seed, list(run.events))
-            else:
-                self.differences[name] = replace(known, count=known.count + found.count)
+            add_difference(self.differences, found, f"run {self.runs}")
+        self.keep_if_rejected(run, f"request {run.requests:,} of run {self.runs}")
+
+    def keep_if_rejected(self, run: LockstepRun, place: str) -> None:
+        if run.rejection is None or len(self.rejected) >= MAX_REJECTED:
+            return
+        if all(known.run.kind != run.kind for known in self.rejected):
+            self.rejected.append(RejectedRun(run, place))
 
 
-def located(difference: Difference, run: str) -> Difference:
-    """Return a difference whose place also names its run."""
-    return replace(difference, first=replace(difference.first, where=f"{difference.first.where} of {run}"))
+def add_difference(differences: dict[str, Difference], found: Difference, run: str) -> None:
+    """Count a difference. The place of the first one of its condition also names its run."""
+    known = differences.get(found.condition)
+    if known is None:
+        differences[found.condition] = replace(found, first=replace(found.first, where=f"{found.first.where} of {run}"))
+    else:
+        differences[found.condition] = replace(known, count=known.count + found.count)
 
 
 def differs(differences: Mapping[str, Difference]) -> bool:
@@ -149,8 +178,17 @@ def differs(differences: Mapping[str, Difference]) -> bool:
     return any(not difference.is_allowed for difference in differences.values())
 
 
-def drive(adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | None = None) -> LockstepOutcome:
-    """Execute all runs, or those up to the first rejection."""
+def play_random_events(run: LockstepRun, seed: int, requests: int, is_over: Callable[[], bool]) -> None:
+    """Execute random events until the run has this many requests, or is rejected."""
+    scheduler = LockstepScheduler(run, seed)
+    while run.requests < requests and run.rejection is None and not is_over():
+        run.execute(scheduler.next())
+
+
+def drive(
+    adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | None = None, play: Play = play_random_events
+) -> LockstepOutcome:
+    """Execute all runs. A rejection ends them, unless the plan goes on."""
     outcome = LockstepOutcome()
     started = time.monotonic()
     is_over = plan.timer()
@@ -162,8 +200,8 @@ def drive(adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | Non
         except InconclusiveError as error:
             outcome.why = str(error)
             break
-        complete_run(run, plan.requests_of_run(number), outcome, is_over)
-        if run.rejection is not None or outcome.why:
+        complete_run(run, play, plan.requests_of_run(number), outcome, is_over)
+        if outcome.why or (outcome.rejected and not plan.goes_on):
             return outcome
         if progress:
             progress(outcome.random_requests, time.monotonic() - started)
@@ -172,27 +210,21 @@ def drive(adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | Non
     return outcome
 
 
-def complete_run(run: LockstepRun, requests: int, outcome: LockstepOutcome, is_over: Callable[[], bool]) -> None:
+def complete_run(
+    run: LockstepRun, play: Play, requests: int, outcome: LockstepOutcome, is_over: Callable[[], bool]
+) -> None:
     """Execute the random requests and the recovery of a new run, and add it to the outcome."""
-    outcome.last = run
-    outcome.runs += 1
+    recovered = None
     try:
-        recovered = execute_randomly(run, run.seed, requests, is_over)
-        if recovered:
-            outcome.figures["recoveries"] += 1
-        elif recovered is not None:
-            outcome.unrecovered.append(outcome.runs)
+        play(run, run.seed, requests, is_over)
+        recovered = recovers(run, is_over)
     except InconclusiveError as error:
         # If a difference has made the state unknown, the answer is "differs", and the next run can begin.
         is_answered = isinstance(error, UnknownStateError) and differs(run.validator.differences)
         if not is_answered:
             outcome.why = str(error)
-    outcome.add(run, requests)
-
-
-def execute_randomly(run: LockstepRun, seed: int, requests: int, is_over: Callable[[], bool]) -> bool | None:
-    """Execute random events until the run has this many requests. Return whether it recovers then, None if unknown."""
-    scheduler = LockstepScheduler(run, seed)
-    while run.requests < requests and run.rejection is None and not is_over():
-        run.execute(scheduler.next())
-    return None if run.rejection or is_over() else recovers(run, is_over)
+    outcome.add(run, max(0, run.requests - requests))
+    if recovered:
+        outcome.figures["recoveries"] += 1
+    elif recovered is not None:
+        outcome.unrecovered.append(outcome.runs)

@@ -11,8 +11,15 @@ from functools import partial
 from itertools import cycle
 
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep.driver import DifferingRun, LockstepOutcome, LockstepPlan, execute_randomly, located
+from raftproof.conformance.lockstep.driver import (
+    DifferingRun,
+    LockstepOutcome,
+    LockstepPlan,
+    add_difference,
+    play_random_events,
+)
 from raftproof.conformance.lockstep.protocol import Adapter
+from raftproof.conformance.lockstep.recovery import recovers
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
 from raftproof.conformance.trace.conditions import CONDITIONS
@@ -23,7 +30,7 @@ CONTINUATION = 50
 
 
 class HarmSearch:
-    """The search for the differences of an outcome, including the allowed ones. It adds new ones to the outcome.
+    """The search for the differences of an outcome, including the allowed ones. It adds its findings to the outcome.
 
     Attributes:
         requests: The number of requests after the differences.
@@ -33,6 +40,7 @@ class HarmSearch:
     def __init__(self, adapter: Adapter, plan: LockstepPlan, outcome: LockstepOutcome) -> None:
         self._adapter = adapter
         self._plan = plan
+        self._outcome = outcome
         self._differences = outcome.differences
         self.requests = 0
         self.why = ""
@@ -57,24 +65,27 @@ class HarmSearch:
         unsafe = [name for name in names if self._differences[name].is_unsafe]
         return next((self._shortest[name] for name in unsafe or names), None)
 
-    def broken_run(self, is_over: Callable[[], bool]) -> LockstepRun | None:
-        """Continue the shortest runs at random; return the first one that is rejected."""
+    def search(self, is_over: Callable[[], bool]) -> None:
+        """Continue the shortest runs at random, until one is rejected."""
         for number, start in zip(range(self._plan.steps // CONTINUATION), cycle(self._shortest.values())):
             with suppress(InconclusiveError):  # neither confirms nor refutes a violation
                 run = replay(partial(self._plan.begin, self._adapter, start.seed), start.events)
                 self._continue(run, seed_of_walk(self._plan.seed, number), is_over)
                 if run.rejection is not None:
-                    return run
+                    place = f"request {self.requests:,} of a search that began with the differences"
+                    self._outcome.keep_if_rejected(run, place)
+                    return
             if is_over():
                 self.why = "time limit reached in the search for a violation"
                 break
-        return None
 
     def _continue(self, run: LockstepRun, seed: int, is_over: Callable[[], bool]) -> None:
         before = run.requests
         try:
-            execute_randomly(run, seed, before + CONTINUATION, is_over)
+            play_random_events(run, seed, before + CONTINUATION, is_over)
+            recovers(run, is_over)
         finally:
             self.requests += run.requests - before
             for name, found in run.validator.differences.items():
-                self._differences.setdefault(name, located(found, "a run of the search"))
+                if name not in self._differences:
+                    add_difference(self._differences, found, "a run of the search")

@@ -18,6 +18,9 @@ MESSAGES_OF_A_ROUND = 60
 MEAN_REQUESTS_OF_A_ROUND = 10
 """Limit for each server, on average over the allowed rounds. It ends a flood of messages early."""
 
+REFUSALS_BEFORE_AN_ELECTION = 4
+"""A leader may refuse writes until it is replaced, for example after a transfer that was lost."""
+
 NEEDED_TO_RECOVER = ("timeout", "heartbeat", "propose", "restart")
 
 
@@ -26,8 +29,11 @@ def recovers(run: LockstepRun, is_over: Callable[[], bool] = lambda: False) -> b
 
     None if that is unknown: a request was not supported, a step was rejected, or the time is over.
     """
+    if run.rejection is not None or is_over():
+        return None
     leader = ""
     goal = 0  # the index of the entry that `leader` has appended for the recovery
+    refusals = 0
     rounds = RECOVERY_ROUNDS + max((state.last for state in run.states.values()), default=0)
     max_requests = run.requests + rounds * len(run.servers) * MEAN_REQUESTS_OF_A_ROUND
     for number in range(rounds):
@@ -42,13 +48,15 @@ def recovers(run: LockstepRun, is_over: Callable[[], bool] = lambda: False) -> b
             break
         latest = max(state.term for state in run.states.values())
         leaders = [server for server in run.leaders if run.states[server].term == latest]
-        if not leaders:
+        if not leaders or refusals >= REFUSALS_BEFORE_AN_ELECTION:
+            refusals = 0
             run.execute_at("timeout", run.servers[number % len(run.servers)])
         elif not goal or leaders[0] != leader:  # the leader of an older term may never learn of the new one
             leader = leaders[0]
             last = run.states[leaders[0]].last
             run.execute_at("propose", leader)
             goal = last + 1 if run.states[leader].last > last else 0
+            refusals += not goal
         for server in leaders:
             run.execute_at("heartbeat", server)
     return False

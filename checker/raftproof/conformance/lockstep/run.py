@@ -1,7 +1,8 @@
 """One run of an adapter: it begins with empty disks, and every step is judged."""
 
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from typing import get_args
+import re
+from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
+from typing import NamedTuple, get_args
 
 from msgspec.structs import replace
 
@@ -49,6 +50,17 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
 """The events that are allowed in the response to each request."""
 
 
+class Executed(NamedTuple):
+    """An event of a run, the message that it has delivered, and the steps that followed."""
+
+    event: LockstepEvent
+    sent: SentMessage | None
+    steps: list[TraceStep]
+
+    def __str__(self) -> str:
+        return describe_event(self.event, self.sent) + "".join(f" -> {describe_result(step)}" for step in self.steps)
+
+
 class LockstepRun:
     """A cluster behind an adapter, from its start with empty disks.
 
@@ -59,7 +71,7 @@ class LockstepRun:
         requests: The number of events, including the impossible ones.
         events: The events that were possible: the schedule that repeats the run.
         effective: Those of them that had a visible effect.
-        descriptions: These events and their results in words, by their numbers.
+        asked: The requests that the adapter has got.
         trace: All reported steps.
         states: The last reported state of each server.
         logs: The terms of the entries of each server.
@@ -89,9 +101,10 @@ class LockstepRun:
         self.activity = Activity()
         self.unsupported: dict[str, str] = {}
         self.events: list[LockstepEvent] = []
-        self.effective: list[LockstepEvent] = []
         self.trace: list[TraceStep] = []
-        self.descriptions: dict[int, str] = {}
+        self.effective: list[LockstepEvent] = []
+        self.asked = [begin_request(servers, spares, seed, options)]
+        self._executed: list[Executed] = []
         self.logs: dict[str, list[int]] = {server: [] for server in servers}
         self.rejection: Rejection | None = None
         self.requests = 0
@@ -103,7 +116,7 @@ class LockstepRun:
         self.network: Network = Network(network or self.header.network)
         self.can = frozenset(response.can)
         self.can_crash_within = "crash_after" in self.can
-        self._undeclared = set(get_args(OptionalKind)) - self.can
+        self.undeclared = set(get_args(OptionalKind)) - self.can
         self.validator = TraceValidator(self.header, self.network, allow=allow, strict=strict)
         self.messages = SentMessages(self.network)
         self._judge_steps(LockstepEvent(BEGIN, "restart", ""), response.steps or ())
@@ -114,6 +127,24 @@ class LockstepRun:
     def next_number(self) -> int:
         """The number of the next event: greater than all others, also after the repetition of a shrunk schedule."""
         return 1 + max(self.requests, self.events[-1].number if self.events else BEGIN)
+
+    @property
+    def descriptions(self) -> dict[int, str]:
+        """The events and their results in words, by their numbers."""
+        return {executed.event.number: str(executed) for executed in self._executed}
+
+    @property
+    def causes(self) -> tuple[str, ...]:
+        """The unsafe conditions that were false."""
+        return tuple(sorted(name for name, found in self.validator.differences.items() if found.is_unsafe))
+
+    @property
+    def kind(self) -> Hashable:
+        """Equal for rejected runs that seem to show the same bug: the rule, its causes, and the text of a panic."""
+        assert self.rejection is not None
+        rule = self.rejection.rule
+        is_explained = rule in properties.CATALOGUE and rule != properties.NO_PANIC.name
+        return rule, self.causes, "" if is_explained else re.sub(r"\d+", "", self.rejection.reason)
 
     @property
     def leaders(self) -> list[str]:
@@ -141,21 +172,20 @@ class LockstepRun:
             event = replace(event, crash_after=None)
         self.events.append(event)
         before = len(self.trace)
-        self.descriptions[event.number] = describe_event(event, sent)
         if event.crash_after is None or self.can_crash_within:
             self._ask(event, sent)
         else:  # the schedule is from another adapter: crash after the whole step
             self._ask(replace(event, crash_after=None), sent)
             if self.rejection is None:
                 self._ask(LockstepEvent(event.number, "crash", event.server), None)
-        self.descriptions[event.number] += "".join(f" -> {describe_result(step)}" for step in self.trace[before:])
+        self._executed.append(Executed(event, sent, self.trace[before:]))
         has_effect = len(self.trace) > before or self.rejection is not None or event.do in ("crash", "restart")
         if has_effect and event.do not in self.unsupported:
             self.effective.append(event)
         return has_effect
 
     def _is_possible(self, event: LockstepEvent, sent: SentMessage | None) -> bool:
-        if event.do in self.unsupported or event.do in self._undeclared or (event.do == "deliver" and sent is None):
+        if event.do in self.unsupported or event.do in self.undeclared or (event.do == "deliver" and sent is None):
             return False
         is_down = event.server in self.down
         return is_down if event.do == "restart" else not is_down
@@ -167,17 +197,16 @@ class LockstepRun:
 
     def _ask(self, event: LockstepEvent, sent: SentMessage | None) -> None:
         """Send the request of an event to the adapter, and handle each of the three kinds of response."""
+        self.asked.append(event.request(sent.message.id if sent else None))
         try:
-            response = ask_adapter(self._adapter, event.request(sent.message.id if sent else None))
+            response = ask_adapter(self._adapter, self.asked[-1])
             failure = response.error
         except StoppedError as error:
             failure = str(error)
         if failure is not None:
             where = f"step {self.validator.checked + 1:,}"
             before = self.states[event.server].described()
-            self.rejection = Rejection(
-                where, self.descriptions[event.number], properties.NO_PANIC.name, failure, before
-            )
+            self.rejection = Rejection(where, describe_event(event, sent), properties.NO_PANIC.name, failure, before)
         elif response.unsupported is not None:
             self.unsupported[event.do] = response.unsupported
             self.events.pop()

@@ -18,11 +18,12 @@ from typing import Literal, NamedTuple, get_args
 
 from msgspec.structs import replace
 
-from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent, Membership
+from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent, Membership, OptionalKind
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.sent_messages import SentMessage
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network
+from raftproof.refinement.steps import PreVote, RequestVote
 from raftspec.quorum import majority
 
 # The length of a phase, in events.
@@ -31,6 +32,12 @@ LONGEST_PHASE = 80
 
 INPUT_RATES: Mapping[EventKind, float] = {"propose": 1.0, "heartbeat": 0.5, "timeout": 0.1}
 """Relative frequencies of the inputs."""
+
+OPTIONAL_RATES: Mapping[OptionalKind, float] = {"read": 1.0, "compact": 1.0, "transfer": 0.1, "check_quorum": 0.1}
+"""The same for the inputs that an adapter must declare."""
+
+HEARS_LEADER_CHANCE = 0.2
+"""With PreVote: the probability that the receiver of a vote request has heard from a leader recently."""
 
 OLD_MESSAGE_DRAWS = 4
 """Draw this many old messages and repeat the latest: the oldest rarely have an effect."""
@@ -98,6 +105,9 @@ class FaultPhase:
         self.holds_messages = rng.chance(0.5)
         """Whether messages on cut links keep waiting; otherwise they are set aside."""
 
+        self.optional_chance = rng.one_of((0.0, 0.1, 0.4)) if run.can & OPTIONAL_RATES.keys() else 0.0
+        """The chance that an input is one of those that an adapter must declare."""
+
 
 class WeightedInput(NamedTuple):
     """A possible input, and its relative frequency."""
@@ -163,9 +173,15 @@ class LockstepScheduler:
         if crash is not None:
             return crash
         event = self._repeat() or self._deliver() or self._input()
+        if self._is_vote_request(event) and self._rng.chance(HEARS_LEADER_CHANCE):
+            event = replace(event, hears_leader=True)
         if self._rng.chance(self._phase.crash_within_chance):
             event = replace(event, crash_after=1 + self._rng.below(MAX_CRASH_AFTER - 1))
         return event
+
+    def _is_vote_request(self, event: LockstepEvent) -> bool:
+        sent = self._run.messages.find(event) if self._run.options.pre_vote and event.do == "deliver" else None
+        return sent is not None and isinstance(sent.message, RequestVote | PreVote)
 
     def _begin_phase(self) -> None:
         before = self._phase
@@ -242,6 +258,8 @@ class LockstepScheduler:
             member = rng.one_of(run.servers)
             to = rng.one_of(get_args(Membership))
             return LockstepEvent(self._now, "change", run.leaders[0], member=member, to=to)
+        if self._phase.optional_chance and rng.chance(self._phase.optional_chance):
+            return self._optional_input()
         if rng.chance(RANDOM_INPUT_CHANCE):
             return LockstepEvent(self._now, rng.one_of(tuple(INPUT_RATES)), rng.one_of(up))
         choices = self._fitting_inputs()
@@ -252,6 +270,16 @@ class LockstepScheduler:
         if chosen.kind == "timeout" and not run.leaders:
             self._leaderless_tries += 1
         return LockstepEvent(self._now, chosen.kind, chosen.server)
+
+    def _optional_input(self) -> LockstepEvent:
+        """Draw one of the inputs that the adapter has declared, mostly for a leader."""
+        rng = self._rng
+        run = self._run
+        kinds = [kind for kind in OPTIONAL_RATES if kind in run.can]
+        kind = kinds[rng.weighted([OPTIONAL_RATES[kind] for kind in kinds])]
+        server = rng.one_of(run.leaders if run.leaders and rng.chance(0.7) else run.up)
+        member = rng.one_of(run.servers) if kind == "transfer" else None
+        return LockstepEvent(self._now, kind, server, member=member)
 
     def _fitting_inputs(self) -> list[WeightedInput]:
         """Return proposals and heartbeats for the leaders, and election timeouts for the other running servers."""

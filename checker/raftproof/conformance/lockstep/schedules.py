@@ -3,6 +3,7 @@
 from collections.abc import Callable, Sequence
 from operator import attrgetter
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
@@ -106,6 +107,8 @@ class SavedSchedule(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     trace: tuple[TraceStep, ...]
     spares: tuple[str, ...] = ()
     options: ClusterOptions = NO_OPTIONS
+    requests: tuple[dict[str, Any], ...] = ()
+    """The input of this adapter, to repeat the schedule without raftproof. A replay uses only the `events`."""
 
 
 def schedule_of(run: LockstepRun) -> SavedSchedule:
@@ -124,6 +127,7 @@ def schedule_of(run: LockstepRun) -> SavedSchedule:
         trace=tuple(run.trace),
         spares=run.spares,
         options=run.options,
+        requests=tuple(run.asked),
     )
 
 

@@ -6,6 +6,7 @@ its origin when a schedule is replayed or shrunk, and decide whether that delive
 """
 
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import NamedTuple
 
 from raftproof.conformance.lockstep.protocol import LockstepEvent
@@ -41,6 +42,14 @@ class SentMessage(NamedTuple):
         return LockstepEvent(number, "deliver", to, self.message.sender, source, position)
 
 
+def with_origins(source: int, messages: Iterable[Message], first_serial: int) -> Iterator[SentMessage]:
+    """Yield the messages that were sent during the event `source`, with their origins."""
+    count: Counter[str] = Counter()
+    for serial, message in enumerate(messages, first_serial):
+        yield SentMessage(Origin(source, message.to, count[message.to]), serial, message)
+        count[message.to] += 1
+
+
 class SentMessages:
     """All messages of a run.
 
@@ -59,10 +68,7 @@ class SentMessages:
 
     def send(self, source: int, messages: tuple[Message, ...]) -> None:
         """Add the messages that were sent during the event `source`."""
-        count: Counter[str] = Counter()
-        for message in messages:
-            sent = SentMessage(Origin(source, message.to, count[message.to]), len(self._sent), message)
-            count[message.to] += 1
+        for sent in with_origins(source, messages, len(self._sent)):
             self._sent[sent.origin] = sent
             self.waiting.append(sent)
 

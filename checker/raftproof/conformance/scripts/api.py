@@ -8,7 +8,7 @@ from typing import NamedTuple
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.protocol import Adapter, StoppedError
-from raftproof.conformance.scripts import figure_8
+from raftproof.conformance.scripts import figure_8, membership
 from raftproof.conformance.scripts.cluster import ScriptedCluster
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.errors import unknown_name
@@ -20,9 +20,13 @@ class Script(NamedTuple):
 
     servers: Sequence[str]
     run: Callable[[ScriptedCluster], None]
+    changes_members: bool = False
 
 
-SCRIPTS: Mapping[str, Script] = {"figure-8": Script(figure_8.SERVERS, figure_8.figure_8)}
+SCRIPTS: Mapping[str, Script] = {
+    "figure-8": Script(figure_8.SERVERS, figure_8.figure_8),
+    "competing-changes": Script(membership.SERVERS, membership.competing_changes, changes_members=True),
+}
 
 
 def judge_script(
@@ -37,7 +41,7 @@ def judge_script(
 
     Args:
         command: The command that starts the adapter.
-        script: The name of the script: "figure-8".
+        script: The name of the script: "figure-8", or "competing-changes" for the bug of 2015.
         timeout: Seconds for one response.
         allow: Conditions that may be false; see `judge_trace`.
         strict: Whether to reject the first difference that is not allowed.
@@ -70,15 +74,7 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
         cluster = ScriptedCluster(adapter, script.servers, allow=allow, strict=strict)
     except InconclusiveError as error:
         return Judgement(f"{adapter.name}, script {name}", 0, "steps", TraceValidator.against, why=str(error))
-    why = ""
-    failure = None
-    try:
-        script.run(cluster)
-    except InconclusiveError as error:
-        why = f"cannot follow the script: {error}"
-        cluster.note("where the script ended")
-    except StoppedError as error:
-        failure = Rejection(f"step {len(cluster.steps) + 1:,}", "the library fails", "No Panic", str(error))
+    why, failure = follow(script, cluster)
     rejection = cluster.rejection or failure
     validator = cluster.validator
     return Judgement(
@@ -93,3 +89,15 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
         seconds=time.monotonic() - started,
         differences=tuple(validator.differences.values()),
     )
+
+
+def follow(script: Script, cluster: ScriptedCluster) -> tuple[str, Rejection | None]:
+    """Run a script. Return the reason if the library cannot follow it, and the rejection if the library fails."""
+    try:
+        script.run(cluster)
+    except InconclusiveError as error:
+        cluster.note("where the script ended")
+        return f"cannot follow the script: {error}", None
+    except StoppedError as error:
+        return "", Rejection(f"step {len(cluster.steps) + 1:,}", "the library fails", "No Panic", str(error))
+    return "", None

@@ -7,15 +7,28 @@ their sender, receiver and content, not by their position, so one script can run
 
 from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import closing, contextmanager
-from typing import Any
+from typing import Any, get_args
 
 from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
-from raftproof.conformance.lockstep.protocol import NO_OPTIONS, Adapter, AdapterError, StoppedError, ask_adapter
+from raftproof.conformance.lockstep.protocol import (
+    BEGIN,
+    NO_OPTIONS,
+    Adapter,
+    AdapterError,
+    ClusterOptions,
+    EventKind,
+    LockstepEvent,
+    StoppedError,
+    ask_adapter,
+)
 from raftproof.conformance.lockstep.run import begin_run
+from raftproof.conformance.lockstep.sent_messages import SentMessage, with_origins
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.judgement import Rejection
 from raftproof.refinement.steps import Message, TracedEntry, TraceState, TraceStep
+
+SEED = 1
 
 ELECTION_ATTEMPTS = 5
 """One timeout may not be enough: the server may first have to step down, or learn the current term."""
@@ -44,6 +57,7 @@ class ScriptedCluster:
         judged: Whether the steps are judged. Without the judge, a test confirms a bug independently of it.
         allow: Conditions that may be false; see `judge_trace`.
         strict: Whether to reject the first difference that is not allowed.
+        options: The options of the library in "begin".
     """
 
     def __init__(
@@ -55,6 +69,7 @@ class ScriptedCluster:
         judged: bool = True,
         allow: Collection[str] = (),
         strict: bool = False,
+        options: ClusterOptions = NO_OPTIONS,
     ) -> None:
         self.adapter = adapter
         self.states: dict[str, TraceState] = {}
@@ -63,12 +78,15 @@ class ScriptedCluster:
         self.waiting: list[Message] = []
         """The messages in the network, in the order of sending. To lose a message, remove it."""
         self.steps: list[TraceStep] = []
+        self.events: list[LockstepEvent] = []
+        """The requests as a schedule of lockstep, which has values and names of reads of its own."""
+        self._sent: dict[Message, SentMessage] = {}
         self.rejection: Rejection | None = None
         """The first rejection."""
         self.notes: dict[str, tuple[str, ...]] = {}
         """The texts of `note`, each with the state of every server at that moment."""
 
-        response = begin_run(adapter, servers, spares, 1, NO_OPTIONS)
+        response = begin_run(adapter, servers, spares, SEED, options)
         assert response.header is not None
         self.implementation = response.implementation
         self.validator = TraceValidator(response.header, allow=allow, strict=strict)
@@ -81,12 +99,17 @@ class ScriptedCluster:
 
     def ask(self, do: str, server: str, **fields: Any) -> None:
         """Send a request of the protocol, such as `ask("propose", "1", value="a")`."""
+        if do in get_args(EventKind):
+            kept = {name: fields[name] for name in ("member", "to", "crash_after") if name in fields}
+            self.events.append(LockstepEvent(len(self.events) + 1, do, server, **kept))  # type: ignore[arg-type]
         self._request({"do": do, "server": server, **fields})
 
     def deliver(self, message: Message) -> None:
         """Deliver a message. It need not be waiting: it may have been taken, or delivered before."""
         if message in self.waiting:
             self.waiting.remove(message)
+        if message in self._sent:
+            self.events.append(self._sent[message].delivery(len(self.events) + 1))
         self._request({"do": "deliver", "message": message.id})
 
     def reboot(self, server: str) -> None:
@@ -148,6 +171,26 @@ class ScriptedCluster:
         """Like `campaign`, but the script cannot go on unless the server wins."""
         if not self.campaign(server, group):
             raise InconclusiveError(f"server {server} is not elected after {ELECTION_ATTEMPTS} timeouts")
+
+    def take_over(self, server: str, group: Collection[str]) -> None:
+        """Like `elect`, but all waiting messages are lost first, and the group may still believe in an old leader."""
+        self.waiting.clear()
+        if self.campaign(server, group):
+            return
+        # Followers that have heard a leader may refuse to vote until their own timeout (thesis, 4.2.3).
+        for other in group:
+            if other != server and other not in self.leaders():
+                self.ask("timeout", other)
+        self.step_down(server)
+        self.waiting.clear()
+        self.elect(server, group)
+
+    def step_down(self, server: str) -> None:
+        """Let a server stop leading: by its election timeout, or else by a crash."""
+        if server in self.leaders():
+            self.ask("timeout", server)
+        if server in self.leaders():
+            self.reboot(server)
 
     def replicate(self, leader: str, group: Collection[str], *values: str) -> None:
         """Propose values, and let the leader bring a group up to date. All other messages are lost."""
@@ -211,6 +254,9 @@ class ScriptedCluster:
             if step.log is not None:
                 self.logs[step.server][step.log.keep :] = step.log.entries
             self.waiting += step.sends
+        source = self.events[-1].number if self.events else BEGIN
+        for sent in with_origins(source, [message for step in steps for message in step.sends], len(self._sent)):
+            self._sent[sent.message] = sent
 
     def _check(self, step: TraceStep) -> None:
         if step.server not in self.logs:

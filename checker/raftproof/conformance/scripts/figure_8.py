@@ -28,39 +28,25 @@ ROUNDS = 12
 
 def figure_8(cluster: ScriptedCluster) -> None:
     """Run the stages (a) to (d) of the figure on a cluster of `SERVERS`."""
-    take_over(cluster, "1")
+    cluster.take_over("1", SERVERS)
     append_alone(cluster, "1", *OLD_VALUES)
     cluster.note("(a) 1 leads, and appends entries that reach nobody")
 
-    take_over(cluster, "5")
+    cluster.take_over("5", SERVERS)
     append_alone(cluster, "5", "b")
     cluster.note("(b) 5 leads, and appends other entries that reach nobody")
 
-    take_over(cluster, "1")
+    cluster.take_over("1", SERVERS)
     replicate_old_entries(cluster)
     cluster.ask("propose", "1", value="c")  # a library may check the term of its last entry, not of the counted one
     replicate_old_entries(cluster)
     require_old_entries_on_a_majority(cluster)
     cluster.note("(c) 1 leads again, and a majority acknowledges only old entries; 1 must not commit them")
 
-    take_over(cluster, "5")
+    cluster.take_over("5", SERVERS)
     cluster.replicate("5", SERVERS, "d")
     require_overwritten(cluster)
     cluster.note("(d) 5 leads again, and overwrites them")
-
-
-def take_over(cluster: ScriptedCluster, server: str) -> None:
-    """Elect a server. The old leader gets the vote requests too, so that it steps down."""
-    cluster.waiting.clear()
-    if cluster.campaign(server, SERVERS):
-        return
-    # Followers that have heard a leader may refuse to vote until their own timeout (thesis, 4.2.3).
-    for follower in FOLLOWERS:
-        cluster.ask("timeout", follower)
-    if server in cluster.leaders():  # it has ignored the newer term, and a leader starts no election
-        cluster.reboot(server)
-    cluster.waiting.clear()
-    cluster.elect(server, SERVERS)
 
 
 def append_alone(cluster: ScriptedCluster, leader: str, *values: str) -> None:

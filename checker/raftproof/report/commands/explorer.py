@@ -6,15 +6,20 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from raftproof.conformance.exploration.capabilities import capabilities_of, require_capable
+from raftproof.conformance.lockstep.protocol import Adapter
 from raftproof.conformance.lockstep.schedules import read_schedule
 from raftproof.errors import UsageError
 from raftproof.files import read_file
 from raftproof.lines import open_lines
 from raftproof.raft import Bounds
 from raftproof.report import counterexample_file
+from raftproof.report.commands.library import in_words
 from raftproof.report.narration.recordings import narrate_schedule, narrate_trace
+from raftproof.report.web.library_explorer import LibraryExplorer, bounds_around
 from raftproof.report.web.page import Page
 from raftproof.report.web.raft_explorer import RaftExplorer
+from raftproof.report.web.system_explorer import Explorer
 
 FileKind = Literal["counterexample", "schedule", "trace", "etcd trace"]
 
@@ -31,11 +36,11 @@ class ExplorerPage(NamedTuple):
     """The first page of the explorer."""
 
     page: Page
-    explorer: RaftExplorer | None
+    explorer: Explorer | None
     """Executes further steps. A recording has none: it can only be read."""
 
 
-def cluster_page(explorer: RaftExplorer, address: str | None, is_live: bool) -> ExplorerPage:
+def cluster_page(explorer: Explorer, address: str | None, is_live: bool) -> ExplorerPage:
     """Return the page of a cluster at an address: a URL of the explorer, or only its part after #."""
     fragment = (address or "").rpartition("#")[2].removeprefix("start")
     return ExplorerPage(explorer.page(fragment, is_live=is_live), explorer)
@@ -47,6 +52,19 @@ def counterexample_page(file: Path, rules: str | None, address: str | None, is_l
     variant = counterexample_file.variant_of(saved, rules)
     explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
     return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved)), is_live)
+
+
+def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool) -> ExplorerPage:
+    """Return the page of a library: within some bounds, or by default at the end of a saved schedule."""
+    schedule = read_schedule(start) if isinstance(start, Path) else None
+    bounds = bounds_around(schedule) if schedule else start
+    assert isinstance(bounds, Bounds)
+    capabilities = capabilities_of(adapter)
+    require_capable(capabilities, bounds)
+    explorer = LibraryExplorer(adapter, bounds, in_words(bounds, capabilities))
+    if schedule and not address:
+        address = explorer.address_of_schedule(schedule)
+    return cluster_page(explorer, address, is_live)
 
 
 def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:

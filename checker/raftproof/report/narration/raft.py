@@ -68,14 +68,7 @@ class RaftNarrator(Narrator):
             return Narrator(labels=LABELS).counterexample(found, source, first_steps)
 
     def values(self, state: Node) -> dict[str, Any]:
-        shown = self.state(state)
-        return {
-            "role": shown.role,
-            "term": shown.term,
-            "vote": shown.vote or None,
-            "last": shown.last,
-            "commit": shown.commit,
-        }
+        return values_of(self.state(state))
 
     def state(self, state: Node) -> ShownState:
         server = state.server
@@ -149,6 +142,17 @@ class RaftNarrator(Narrator):
             else:
                 narration.cause = Cause(first, f"Raft forbids step {first}. {note.text}")
             return
+
+
+def values_of(shown: ShownState) -> dict[str, Any]:
+    """Return the values of a server that conditions can compare."""
+    return {
+        "role": shown.role,
+        "term": shown.term,
+        "vote": shown.vote or None,
+        "last": shown.last,
+        "commit": shown.commit,
+    }
 
 
 def shown_entry(entry: core.Entry) -> ShownEntry:

@@ -89,7 +89,7 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progre
             way = f"a way has {steps}; there may be a shorter one"
         return Way(f"{name}: {way}.", explorer.address(found.events, address))
     if result.complete:
-        remarks = "".join(part.remark() for part in condition.comparisons)
+        remarks = "".join(part.remark() for part in condition.comparisons) + explorer.assumption()
         return Way(f"{name}: no way leads there from here, within the bounds.{remarks}")
     return Way(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
 
@@ -159,6 +159,8 @@ class ValueTest:
             if match and match["process"] in explorer.names:
                 self.fields[side] = Field(explorer.names.index(match["process"]), match["name"])
         self._constant: Any = None if self._right in self.fields else constant_of(self._right)
+        if self._right in explorer.names and self._left.endswith(".vote"):  # a name may look like a number
+            self._constant = self._right
         self._seen: set[str] = set()
         self._was_comparable = False
         for field in self.fields.values():

@@ -66,6 +66,10 @@ class Explorer:
         """Return a part of a condition in the form `p0.field == value`."""
         return phrase
 
+    def assumption(self) -> str:
+        """Return a sentence to follow the answer "no way", if that needs one."""
+        return ""
+
     def check_value(self, field: str, value: Any) -> None:
         """Raise UsageError if a field can never have a value, so that a typing error is not answered with "no way"."""
 

@@ -9,29 +9,8 @@ from raftproof.conformance.lockstep.api import replay_adapter
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.model import Network
 from raftproof.raft import MUTANTS, Bounds, raft_system
-from raftspec import properties
 from tests.checker.conformance.exploration.support import TINY, explored
-
-NOT_ABOUT_SAFETY = {
-    None,
-    *(
-        each.name
-        for each in (
-            properties.PROGRESS,
-            properties.AVAILABILITY,
-            properties.ELECTION_TIMER_FOLLOWS_THE_LEADER,
-            properties.NO_DISRUPTIVE_ELECTION,
-            properties.DOES_AS_REQUESTED,
-            properties.MESSAGES_KEEP_THEIR_LIMITS,
-            properties.MATCH_INDEX_NEVER_GOES_BACK,
-            properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX,
-            properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,
-        )
-    ),
-}
-"""Progress, and the contract of our core with its driver. An adapter shows no timers, limits and next_index."""
-
-UNSAFE = [name for name, mutant in MUTANTS.items() if mutant.violates not in NOT_ABOUT_SAFETY]
+from tests.checker.conformance.mutants import UNSAFE
 
 CORRECT = {
     "crashes": Bounds(terms=1, entries=0, crashes=1, torn_steps=True, candidates={1: 0}),

@@ -11,7 +11,7 @@ from raftproof.conformance.lockstep.api import judge_adapter
 from raftproof.conformance.lockstep.driver import LockstepPlan, drive
 from raftproof.conformance.lockstep.harm_search import HarmSearch
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
-from raftproof.conformance.lockstep.seeds import judge_seeds
+from raftproof.conformance.suite.seeds import judge_seeds
 from raftproof.errors import UsageError
 from raftproof.judgement import Difference, Judgement, Rejection
 from raftproof.raft import MUTANTS
@@ -25,7 +25,7 @@ def mutant(name: str) -> ReferenceAdapter:
 
 def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
     adapter = [*COMMAND, "--mutant", "commit-old-terms"]
-    judgement = judge_lockstep(adapter, steps=400, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
+    judgement = judge_lockstep(adapter, steps=1200, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
     assert judgement.verdict == "differs"
     assert "seed 1: unsafe: commit-of-old-terms; no property violated" in str(judgement).splitlines()[0]
 
@@ -79,8 +79,10 @@ def test_a_difference_that_only_the_search_meets_counts() -> None:
 def test_a_search_without_time_is_incomplete() -> None:
     adapter = skipping_terms()
     plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
-    search = HarmSearch(adapter, plan, drive(adapter, plan))
-    assert search.broken_run(is_over=lambda: True) is None
+    outcome = drive(adapter, plan)
+    search = HarmSearch(adapter, plan, outcome)
+    search.search(is_over=lambda: True)
+    assert not outcome.rejected
     assert search.why.startswith("time limit reached")
 
 

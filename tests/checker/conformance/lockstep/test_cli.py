@@ -35,7 +35,7 @@ def test_a_script(capsys: pytest.CaptureFixture[str]) -> None:
 def test_a_wrong_adapter_is_saved_and_replayed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "new" / "found.json"
     adapter = f"{PEER} --mutant compare-term-only"
-    assert main(["judge", "lockstep", "--adapter", adapter, "--seed", "1", "--save", str(file)]) == 1
+    assert main(["judge", "lockstep", "--adapter", adapter, "--steps", "2000", "--seed", "1", "--save", str(file)]) == 1
     out = capsys.readouterr().out
     command = out[out.index("to run it again: ") :].removeprefix("to run it again: ").splitlines()[0]
     assert main(shlex.split(command)[1:]) == 1
@@ -59,7 +59,23 @@ def test_a_wrong_adapter_is_saved_and_replayed(tmp_path: Path, capsys: pytest.Ca
 def test_a_schedule_that_is_not_possible_says_nothing(tmp_path: Path) -> None:
     file = tmp_path / "found.json"
     adapter = [*COMMAND, "--mutant", "send-before-persist"]
-    assert main(["judge", "lockstep", "--adapter", shlex.join(adapter), "--seed", "1", "--save", str(file)]) == 1
+    assert (
+        main(
+            [
+                "judge",
+                "lockstep",
+                "--adapter",
+                shlex.join(adapter),
+                "--steps",
+                "2000",
+                "--seed",
+                "1",
+                "--save",
+                str(file),
+            ]
+        )
+        == 1
+    )
     schedule = schedules.read_schedule(file)
     changed = schedules.msgspec.structs.replace(
         schedule, events=[e for e in schedule.events if e.do != "deliver"] + [schedule.events[-1]] * 2

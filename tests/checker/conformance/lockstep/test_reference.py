@@ -30,17 +30,19 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
 def test_much_happens() -> None:
     outcome = drive(ReferenceAdapter(), LockstepPlan(seed=1))
     assert dict(outcome.figures) == {
-        "elections begun": 341,
-        "elections won": 40,
-        "votes given": 81,
-        "client entries taken": 240,
-        "entries replicated": 268,
-        "entries committed": 134,
-        "entries overwritten": 146,
-        "restarts": 87,
+        "elections begun": 287,
+        "elections won": 37,
+        "votes given": 96,
+        "client entries taken": 98,
+        "entries replicated": 190,
+        "entries committed": 95,
+        "entries overwritten": 40,
+        "snapshots installed": 5,
+        "reads answered": 18,
+        "restarts": 70,
         "recoveries": 5,
     }
-    with_changes = drive(ReferenceAdapter(), LockstepPlan(steps=400, seed=1, spares=2)).figures
+    with_changes = drive(ReferenceAdapter(), LockstepPlan(seed=1, spares=2)).figures
     assert set(outcome.figures) | {"membership changes"} == set(with_changes) == set(FIGURES)
 
 

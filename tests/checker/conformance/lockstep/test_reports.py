@@ -4,8 +4,9 @@ from collections.abc import Mapping
 from itertools import count
 from typing import Any
 
-from raftproof.conformance.lockstep.api import judge_adapter, schedule_in_words
+from raftproof.conformance.lockstep.api import judge_adapter
 from raftproof.conformance.lockstep.driver import LockstepPlan
+from raftproof.conformance.lockstep.findings import schedule_in_words
 from raftproof.conformance.lockstep.recovery import recovers
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.schedules import schedule_of
@@ -46,8 +47,8 @@ def test_the_report_has_the_requested_number_of_requests() -> None:
 
 def test_a_rejection_names_the_last_line_of_its_schedule() -> None:
     judgement = judge_adapter(lying("forget-term"), LockstepPlan(seed=1))
-    assert judgement.details["schedule"].startswith("3 requests")
-    assert "; request 3 of the shortest schedule" in str(judgement)
+    assert judgement.details["schedule"].startswith("2 requests")
+    assert "; request 2 of the shortest schedule" in str(judgement)
 
 
 def test_endless_messages_end_the_recovery() -> None:

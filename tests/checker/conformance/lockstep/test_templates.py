@@ -1,5 +1,6 @@
 """The templates in adapters/templates build, pass the questions and are accepted."""
 
+import shlex
 import shutil
 import subprocess
 from contextlib import closing
@@ -9,11 +10,13 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from raftproof.cli.main import main
+from raftproof.conformance.exploration.api import LibraryCheck, property_names
 from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.adapter_check import QUESTIONS, check_adapter
 from raftproof.conformance.lockstep.api import judge_adapter
 from raftproof.conformance.lockstep.driver import LockstepPlan
 from raftproof.conformance.scripts.api import judge_script_on
+from raftproof.raft import Bounds
 from tests.support import toolchains
 
 
@@ -31,6 +34,16 @@ def test_a_template_is_correct(language: str) -> None:
             assert judgement.is_accepted, str(judgement)
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize("language", ["go", "rust", "java"])
+def test_a_kit_can_be_explored(language: str) -> None:
+    bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True)
+    result = LibraryCheck(
+        shlex.join(toolchains.adapter(f"templates/{language}")), bounds, property_names(bounds)
+    ).check()
+    assert (result.verdict, result.differences) == ("holds", ()), result.doubt
+
+
 def built_without(folder: Path, template: str, condition: str, *command: str) -> str:
     """Build a copy of a template for Go whose Raft lacks a condition; return the program."""
     toolchains.adapter(f"templates/{template}")  # skips the test without Go
@@ -44,10 +57,12 @@ def built_without(folder: Path, template: str, condition: str, *command: str) ->
 
 
 @pytest.mark.thorough
-def test_the_suite_finds_a_commit_of_an_old_term(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_both_suites_find_a_commit_of_an_old_term(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     buggy = built_without(tmp_path, "go", " && r.termAt(index) == r.Term", "build")
     assert main(["check", "--adapter", buggy]) == 1
     assert "the entry is of the leader's own term" in " ".join(capsys.readouterr().out.split())
+    assert main(["judge", "lockstep", "--adapter", buggy, "--effort", "0.01"]) == 1
+    assert "commit-of-old-terms" in capsys.readouterr().out
 
 
 @pytest.mark.thorough

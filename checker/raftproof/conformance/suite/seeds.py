@@ -8,6 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from raftproof.conformance.lockstep.findings import file_of_finding, saved_files
 from raftproof.files import write_file
 from raftproof.judgement import Judgement
 from raftproof.tasks import Tasks
@@ -15,15 +16,15 @@ from raftproof.tasks import Tasks
 WORST_FIRST = ("reject", "inconclusive", "differs", "accept")
 
 SeedJudge = Callable[..., Judgement]
-"""`judge_lockstep` with all arguments bound, except `seed` and `save`."""
+"""`judge_lockstep` or `judge_lockstep_suite` with all arguments bound, except `seed` and `save`."""
 
 
 class JudgedSeed(NamedTuple):
     """The result for one seed."""
 
     judgement: Judgement
-    schedule: str
-    """The content of the saved schedule, or "". A path would not do, because a worker may have another disk."""
+    schedules: list[str]
+    """The contents of the saved schedules. Paths would not do, because a worker may have another disk."""
 
 
 def judge_seeds(
@@ -35,7 +36,7 @@ def judge_seeds(
 ) -> Judgement:
     """Judge one seed after another, up to the first rejection. Return the first of the worst judgements.
 
-    Its schedule is written to `save`, if it has one.
+    Its schedules are written to `save` and the files beside it.
     """
     results = []
     for result in tasks.map(partial(judge_seed, judge), seeds):
@@ -47,8 +48,9 @@ def judge_seeds(
     verdicts = Counter(result.judgement.verdict for result in results)
     details = {name: value for name, value in worst.judgement.details.items() if name != "saved"}
     details["seeds"] = ", ".join(f"{count} {verdict}" for verdict, count in verdicts.items())
-    if save and worst.schedule:
-        write_file(save, worst.schedule)
+    if save and worst.schedules:
+        for number, schedule in enumerate(worst.schedules, 1):
+            write_file(file_of_finding(save, number), schedule)
         details["saved"] = f"{save}; repeat it with --replay"
     return replace(worst.judgement, details=details)
 
@@ -56,8 +58,8 @@ def judge_seeds(
 def judge_seed(judge: SeedJudge, seed: int) -> JudgedSeed:
     with TemporaryDirectory() as folder:
         file = Path(folder, "schedule.json")
-        judgement = judge(seed, save=file)
-        return JudgedSeed(judgement, file.read_text(encoding="utf-8") if file.exists() else "")
+        judgement = judge(seed=seed, save=file)
+        return JudgedSeed(judgement, [each.read_text(encoding="utf-8") for each in saved_files(judgement, file)])
 
 
 def severity(result: JudgedSeed) -> tuple[int, bool]:

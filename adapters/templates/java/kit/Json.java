@@ -27,6 +27,14 @@ final class Json extends LinkedHashMap<String, Object> {
         return of("type", type, "term", term).with(fields);
     }
 
+    static Json voteRequest(long term, long lastIndex, long lastTerm) {
+        return message("RequestVote", term, "last_index", lastIndex, "last_term", lastTerm);
+    }
+
+    static Json voteResponse(long term, boolean granted) {
+        return message("RequestVoteResponse", term, "granted", granted);
+    }
+
     static Json append(long term, long prevIndex, long prevTerm, List<Json> entries, long commit) {
         return message("AppendEntries", term, "prev_index", prevIndex, "prev_term", prevTerm)
                 .with("entries", entries, "commit", commit);

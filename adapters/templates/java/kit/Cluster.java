@@ -1,0 +1,147 @@
+import com.google.gson.*;
+import com.google.gson.annotations.SerializedName;
+import java.io.*;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.*;
+import java.security.MessageDigest;
+import java.util.*;
+import java.util.function.BiFunction;
+
+/**
+ * The kit has all of an adapter but the calls of the library: the protocol of docs/guides/lockstep.md, and the hash of
+ * a server's state for `raftproof check --adapter`. Extend {@link Server}, and call {@link #serve}.
+ */
+final class Cluster {
+    /**
+     * @param name the library and its version, for reports
+     * @param network "duplicating", "unordered" or "fifo"
+     * @param configurationFrom "applied" or "appended": when a change of the members counts
+     * @param can "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and optional methods of Server
+     * @param leftOut the fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts
+     * @param server returns a server with this name and an empty disk
+     */
+    record Library(
+            String name, String network, String configurationFrom, List<String> can, List<String> leftOut,
+            BiFunction<Cluster, String, Server> server) {}
+
+    record Request(
+            @SerializedName("do") String action, List<String> servers, List<String> spares, String server, String value,
+            String member, String to, String read, int message, int batch, @SerializedName("pre_vote") boolean preVote,
+            @SerializedName("hears_leader") boolean hearsLeader, @SerializedName("crash_after") Integer crashAfter,
+            List<Request> history, List<Request> inputs, boolean dump) {}
+
+    /** A message as the judge sees it and as the library does. The sender's log has the entries of a snapshot. */
+    record Envelope(Json shown, Object message, List<Json> senderLog) {}
+
+    /** The names of the first voters. */
+    List<String> founders;
+    /** The request "begin", with the options for the library. Its batch is 0 if the adapter may choose. */
+    Request begun;
+    /** The servers in lockstep. A server in "run" is not among them. */
+    final Map<String, Server> servers = new LinkedHashMap<>();
+    final Library library;
+
+    private final List<Envelope> messages = new ArrayList<>();
+    private final Map<String, Envelope> distinctMessages = new HashMap<>();
+    private final Dumper dumper;
+    private boolean mergesMessages;
+    private Path folder;
+
+    Cluster(Library library) {
+        this.library = library;
+        dumper = new Dumper(library.leftOut());
+    }
+
+    /** Responds to the requests on stdin, until it ends. The library's own output goes to stderr. */
+    void serve() throws Exception {
+        var gson = new GsonBuilder().serializeNulls().create();
+        var input = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
+        var output = new PrintStream(new BufferedOutputStream(new FileOutputStream(FileDescriptor.out)));
+        System.setOut(System.err);
+        for (String line; (line = input.readLine()) != null; output.flush()) {
+            var response = gson.toJson(respond(gson.fromJson(line, Request.class)));
+            output.write((response + "\n").getBytes(StandardCharsets.UTF_8));
+        }
+        clear();
+        System.exit(0);
+    }
+
+    /** Returns a folder for the files of all servers. It is deleted at the next "begin". */
+    Path folder() throws IOException {
+        if (folder == null) folder = Files.createTempDirectory("raft-adapter");
+        return folder;
+    }
+
+    Envelope message(int id) {
+        return messages.get(id);
+    }
+
+    /** Gives a message its id. In "run", equal messages have the same one. */
+    Json register(Envelope sent) {
+        if (mergesMessages) {
+            var link = Arrays.asList(sent.shown().get("from"), sent.shown().get("to"));
+            var known = distinctMessages.putIfAbsent(link + dumper.text(sent.message(), (field, value) -> value), sent);
+            if (known != null) return known.shown();
+        }
+        messages.add(sent);
+        return sent.shown().with("id", messages.size() - 1);
+    }
+
+    private Json respond(Request request) throws Exception {
+        return switch (request.action()) {
+            case "begin" -> begin(request);
+            case "run" -> Json.of("results", run(request));
+            case "deliver" -> servers.get(message(request.message()).shown().get("to")).respond(request);
+            default -> servers.get(request.server()).respond(request);
+        };
+    }
+
+    private Json begin(Request request) throws Exception {
+        if (request.spares() != null && !library.can().contains("change")) {
+            return Json.of("unsupported", "no membership changes");
+        }
+        clear();
+        begun = request;
+        founders = request.servers();
+        var names = new ArrayList<>(founders);
+        names.addAll(Objects.requireNonNullElse(request.spares(), List.of()));
+        names.forEach(name -> servers.put(name, library.server().apply(this, name)));
+        var steps = new ArrayList<Json>();
+        for (var server : servers.values()) steps.addAll(server.firstSteps());
+        var header = Json.of("format", "raftproof/trace/1", "servers", founders)
+                .with("network", library.network(), "configuration_from", library.configurationFrom());
+        return Json.of("peer", library.name(), "header", header, "can", library.can(), "steps", steps);
+    }
+
+    /** Leads a new server through a history and some inputs. Returns the results of the inputs, up to a failure. */
+    private List<Json> run(Request request) throws Exception {
+        mergesMessages = true;
+        var server = library.server().apply(this, request.server());
+        for (var earlier : request.history()) server.repeat(earlier);
+        var results = new ArrayList<Json>();
+        for (var input : request.inputs()) {
+            var result = server.respond(input);
+            results.add(result);
+            if (!result.containsKey("steps")) return results;
+            var dump = dumper.text(server, server::hashed);
+            var hash = MessageDigest.getInstance("SHA-256").digest(dump.getBytes(StandardCharsets.UTF_8));
+            result.put("hash", Base64.getEncoder().encodeToString(hash));
+            if (request.dump()) result.put("dump", JsonParser.parseString(dump));
+        }
+        server.stop();
+        return results;
+    }
+
+    private void clear() throws Exception {
+        for (var server : servers.values()) server.stop();
+        servers.clear();
+        messages.clear();
+        distinctMessages.clear();
+        mergesMessages = false;
+        if (folder == null) return;
+        try (var files = Files.walk(folder)) {
+            for (var file : files.sorted(Comparator.reverseOrder()).toList()) Files.delete(file);
+        }
+        folder = null;
+    }
+}

@@ -1,0 +1,255 @@
+import java.util.*;
+
+/**
+ * A server of a library, with its disk and its state machine. The object outlives crashes. The hash covers all that
+ * the fields of a subclass refer to. An exception means that the library has failed.
+ */
+abstract class Server {
+    final Cluster cluster;
+    /** "1", "2" and so on. */
+    final String name;
+    /** For the present message: whether the server has heard from a leader recently. */
+    boolean hearsLeader;
+
+    Server(Cluster cluster, String name) {
+        this.cluster = cluster;
+        this.name = name;
+    }
+
+    // The calls into the library
+
+    /** Starts from the disk alone. If the library begins an election at once, call show("start") before that. */
+    abstract void start() throws Exception;
+
+    /** Drops all but the disk. */
+    abstract void crash() throws Exception;
+
+    abstract void timeout() throws Exception;
+
+    abstract void heartbeat() throws Exception;
+
+    abstract void propose(String value) throws Exception;
+
+    abstract void receive(Object message) throws Exception;
+
+    /** Follows each input. Runs the queued work of the library until there is none. */
+    void settle() throws Exception {}
+
+    abstract Json state();
+
+    /** Returns an entry of the log. Without the capability "run", it may return null for a compacted one. */
+    abstract Json entry(long index, long prevTerm);
+
+    /** Returns the value of a field for the hash. For a time, it may only matter whether it has expired. */
+    Object hashed(String field, Object value) {
+        return value;
+    }
+
+    // Optional: each needs the capability of its name.
+
+    /** Returns all entries that the state machine has got. */
+    List<Json> applied() {
+        return List.of();
+    }
+
+    /** Makes a server a "voter" or a "learner", or "removed". */
+    void change(String member, String to) throws Exception {}
+
+    /** Replaces the applied entries by a snapshot. */
+    void compact() throws Exception {}
+
+    /** Begins a linearizable read, which ends with {@link #answer}. This needs "applied". */
+    void read(String read) throws Exception {}
+
+    void transfer(String member) throws Exception {}
+
+    /** The capability "check_quorum": no quorum has answered for an election timeout. */
+    void checkQuorum() throws Exception {}
+
+    // The calls out of the library
+
+    /** With "crash_after", call this before each write to the disk. If it is false, the server has crashed. */
+    final boolean mayWrite() {
+        hasLostWrite |= --effectsLeft < 0;
+        return effectsLeft >= 0;
+    }
+
+    /** Sends a message. Nothing may change it later: it can be delivered many times. */
+    final void send(String to, Json described, Object message) {
+        if (--effectsLeft >= 0) outbox.add(new Cluster.Envelope(described.with("from", name, "to", to), message, log));
+    }
+
+    /** Answers a read from a state machine that has this number of entries. */
+    final void answer(String read, long applied) {
+        if (effectsLeft >= 0) answers.add(Json.of("read", read, "applied", applied));
+    }
+
+    // The rest turns requests into steps.
+
+    interface Input {
+        void run() throws Exception;
+    }
+
+    private static final Set<String> IN_EVERY_ADAPTER =
+            Set.of("restart", "crash", "deliver", "timeout", "heartbeat", "propose");
+    private static final Set<String> QUIET_EVENTS = Set.of("timeout", "heartbeat", "propose", "other");
+
+    private List<Json> steps = new ArrayList<>();
+    private final List<Cluster.Envelope> outbox = new ArrayList<>();
+    private final List<Json> answers = new ArrayList<>();
+    private Cluster.Envelope received;
+    private String read;
+    private int effectsLeft = Integer.MAX_VALUE;
+    private boolean hasLostWrite, isUp, isStarting, isReporting = true;
+
+    // What raftproof knows of the server
+    private Json shown;
+    private List<Json> log = List.of(), machine = List.of();
+
+    Json respond(Cluster.Request request) {
+        if (!IN_EVERY_ADAPTER.contains(request.action()) && !cluster.library.can().contains(request.action())) {
+            return Json.of("unsupported", "this adapter does not know " + request.action());
+        }
+        try {
+            return Json.of("steps", stepsOf(() -> take(request)));
+        } catch (Exception | AssertionError failure) {
+            return Json.of("error", failure + " at " + Arrays.stream(failure.getStackTrace()).findFirst().orElse(null));
+        }
+    }
+
+    final List<Json> firstSteps() throws Exception {
+        return stepsOf(this::boot);
+    }
+
+    /** Executes a request of a history. Its messages need no ids. */
+    final void repeat(Cluster.Request request) throws Exception {
+        isReporting = false;
+        take(request);
+        isReporting = true;
+    }
+
+    final List<Json> stepsOf(Input input) throws Exception {
+        steps = new ArrayList<>();
+        input.run();
+        return steps;
+    }
+
+    final void stop() throws Exception {
+        if (isUp) crash();
+        isUp = false;
+    }
+
+    private void boot() throws Exception {
+        stop();
+        isUp = isStarting = true;
+        step("other", () -> {
+            start();
+            if (isStarting) show("start");
+        });
+    }
+
+    private void take(Cluster.Request request) throws Exception {
+        hearsLeader = request.hearsLeader();
+        effectsLeft = Objects.requireNonNullElse(request.crashAfter(), Integer.MAX_VALUE);
+        hasLostWrite = false;
+        read = request.read();
+        received = request.action().equals("deliver") ? cluster.message(request.message()) : null;
+        switch (request.action()) {
+            case "restart" -> boot();
+            case "crash" -> stop();
+            case "deliver" -> step("receive", () -> receive(received.message()));
+            case "timeout" -> step("timeout", this::timeout);
+            case "heartbeat" -> step("heartbeat", this::heartbeat);
+            case "propose" -> step("propose", () -> propose(request.value()));
+            case "change" -> step("propose", () -> change(request.member(), request.to()));
+            case "compact" -> step("compact", this::compact);
+            case "read" -> step("read", () -> read(read));
+            case "transfer" -> step("transfer", () -> transfer(request.member()));
+            case "check_quorum" -> step("check_quorum", this::checkQuorum);
+        }
+        if (request.crashAfter() != null) stop();
+    }
+
+    void step(String event, Input input) throws Exception {
+        input.run();
+        settle();
+        if (hasLostWrite && outbox.isEmpty()) showDisk(event);
+        else show(event);
+    }
+
+    /** Reports all that has happened since the last step. */
+    final void show(String event) {
+        var state = state();
+        if (event.equals("start")) machine = List.of();
+        show(event, state, wholeLog(state.number("last")), List.copyOf(applied()));
+    }
+
+    private void show(String event, Json state, List<Json> newLog, List<Json> newMachine) {
+        // For the judge, a spare server knows no members until its log has a change.
+        if (!cluster.founders.contains(name) && newLog.stream().noneMatch(each -> each.containsKey("configuration"))) {
+            state.remove("configuration");
+        }
+        if (isReporting) {
+            var effects = Json.of("log", change(log, newLog), "applied", change(machine, newMachine), "read", read)
+                    .with("sends", outbox.isEmpty() ? null : outbox.stream().map(cluster::register).toList())
+                    .with("answers", answers.isEmpty() ? null : List.copyOf(answers))
+                    .with("message", received == null ? null : received.shown());
+            effects.values().removeIf(Objects::isNull);
+            if (!effects.isEmpty() || !state.equals(shown) || !QUIET_EVENTS.contains(event)) {
+                steps.add(effects.with("server", name, "event", event, "state", state));
+            }
+        }
+        shown = state;
+        log = newLog;
+        machine = newMachine;
+        isStarting = false;
+        received = null;
+        read = null;
+        outbox.clear();
+        answers.clear();
+    }
+
+    /** The server has lost a write before it sent anything. So only the earlier writes of the step count. */
+    private void showDisk(String event) throws Exception {
+        var inMemory = state();
+        var logInMemory = wholeLog(inMemory.number("last"));
+        var machineInMemory = List.copyOf(applied());
+        crash();
+        start();
+        var saved = state();
+        var savedLog = wholeLog(saved.number("last"));
+        boolean isUnchanged = hasSameVote(saved, shown) && savedLog.equals(log);
+        if (!isUnchanged && hasSameVote(saved, inMemory) && savedLog.equals(logInMemory)) {
+            show(event, inMemory, logInMemory, machineInMemory);
+            return;
+        }
+        received = null;
+        read = null;
+        answers.clear();
+        if (isUnchanged) return;
+        var vote = (String) saved.get("vote");
+        var role = saved.number("term") > shown.number("term") && name.equals(vote) ? "candidate" : "follower";
+        var state = Json.state(saved.number("term"), vote, role, shown.number("commit"), savedLog.size());
+        show("other", state, savedLog, machine);
+    }
+
+    private static boolean hasSameVote(Json one, Json other) {
+        return one.number("term") == other.number("term") && Objects.equals(one.get("vote"), other.get("vote"));
+    }
+
+    private static Json change(List<Json> before, List<Json> after) {
+        int keep = Arrays.mismatch(before.toArray(), after.toArray());
+        return keep < 0 ? null : Json.of("keep", keep, "entries", after.subList(keep, after.size()));
+    }
+
+    /** Returns the log with its compacted entries: those that were committed here, or came in a snapshot. */
+    private List<Json> wholeLog(long last) {
+        var entries = new ArrayList<Json>();
+        for (int i = 0; i < last; i++) {
+            var entry = entry(i + 1, i == 0 ? 0 : entries.get(i - 1).number("term"));
+            boolean isInstalled = received != null && i >= shown.number("commit");
+            entries.add(entry != null ? entry : (isInstalled ? received.senderLog() : log).get(i));
+        }
+        return entries;
+    }
+}

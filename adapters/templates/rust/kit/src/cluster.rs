@@ -1,0 +1,308 @@
+//! The protocol of an adapter: requests become calls of a `Server`, and their effects become steps.
+
+use std::collections::HashMap;
+use std::panic::{catch_unwind, set_hook, AssertUnwindSafe};
+
+use serde::Deserialize;
+use serde_json::{json, Value};
+
+use crate::words::{change_json, message_json, state_json};
+use crate::{dump, Entry, Host, Id, Library, Server, Setup, State};
+
+const IN_EVERY_ADAPTER: [&str; 6] = ["restart", "crash", "deliver", "timeout", "heartbeat", "propose"];
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Request {
+    r#do: String,
+    servers: Vec<String>,
+    spares: Vec<String>,
+    pre_vote: bool,
+    batch: Option<usize>,
+    server: String,
+    value: String,
+    member: String,
+    to: String,
+    read: Option<String>,
+    message: usize,
+    hears_leader: bool,
+    crash_after: Option<i64>,
+    history: Vec<Request>,
+    inputs: Vec<Request>,
+    dump: bool,
+}
+
+fn restart() -> Request {
+    Request { r#do: "restart".into(), ..Request::default() }
+}
+
+fn id_of(name: &str) -> Id {
+    name.parse().expect("the name of a server is a number")
+}
+
+/// Respond to the requests on stdin, until it ends. `new` returns a server with an empty disk.
+///
+/// The library must not print to stdout.
+pub fn serve<S: Server>(library: Library, new: impl Fn(&Setup) -> S) {
+    set_hook(Box::new(|_| {})); // the response has the text of a panic
+    let mut cluster = Cluster { library, new, begun: Request::default(), members: Vec::new(), sent: Sent::new() };
+    for line in std::io::stdin().lines().map_while(Result::ok) {
+        let response = match serde_json::from_str(&line) {
+            Ok(request) => caught(|| cluster.respond(request)),
+            Err(error) => json!({"error": format!("invalid request: {error}")}),
+        };
+        println!("{response}");
+    }
+}
+
+fn caught(respond: impl FnOnce() -> Value) -> Value {
+    catch_unwind(AssertUnwindSafe(respond)).unwrap_or_else(|panic| {
+        let text = panic.downcast_ref::<String>().map(String::as_str).or(panic.downcast_ref::<&str>().copied());
+        json!({"error": text.unwrap_or("panic")})
+    })
+}
+
+struct Cluster<S: Server, New> {
+    library: Library,
+    new: New,
+    begun: Request,
+    members: Vec<Member<S>>,
+    sent: Sent<S>,
+}
+
+impl<S: Server, New: Fn(&Setup) -> S> Cluster<S, New> {
+    fn respond(&mut self, request: Request) -> Value {
+        let id = match request.r#do.as_str() {
+            "begin" => return self.begin(request),
+            "run" => return json!({"results": self.run(&request)}),
+            "deliver" => self.sent.all[request.message].to,
+            _ => id_of(&request.server),
+        };
+        self.members[id as usize - 1].respond(&request, &mut self.sent, &self.library)
+    }
+
+    fn begin(&mut self, request: Request) -> Value {
+        if !request.spares.is_empty() && !self.library.can.contains(&"change") {
+            return json!({"unsupported": "no membership changes"});
+        }
+        self.begun = request;
+        self.sent = Sent::new();
+        self.members = self.begun.servers.iter().chain(&self.begun.spares).map(|name| self.member(name)).collect();
+        let steps: Vec<_> = self.members.iter_mut().flat_map(|each| each.step(&restart(), &mut self.sent)).collect();
+        let header = json!({
+            "format": "raftproof/trace/1", "servers": self.begun.servers, "network": self.library.network,
+            "configuration_from": self.library.configuration_from,
+        });
+        json!({"peer": self.library.name, "header": header, "can": self.library.can, "steps": steps})
+    }
+
+    fn member(&self, name: &str) -> Member<S> {
+        let first_members = self.begun.servers.iter().map(|name| id_of(name)).collect();
+        let setup = Setup { id: id_of(name), first_members, pre_vote: self.begun.pre_vote, batch: self.begun.batch };
+        Member { server: (self.new)(&setup), setup, is_up: false, known: Known::default() }
+    }
+
+    /// Lead a new server through a history and some inputs. Return the results of the inputs, up to a failure.
+    fn run(&mut self, request: &Request) -> Vec<Value> {
+        self.sent.ids.get_or_insert_with(HashMap::new);
+        let mut member = self.member(&request.server);
+        for earlier in &request.history {
+            member.repeat(earlier, &self.sent);
+        }
+        if member.is_up {
+            member.known = member.look();
+        }
+        let mut results = Vec::new();
+        for input in &request.inputs {
+            let mut result = caught(|| member.respond(input, &mut self.sent, &self.library));
+            if result.get("steps").is_none() {
+                results.push(result);
+                break;
+            }
+            let dump = dump::parsed(&format!("{:?}", member.server), &self.library.left_out);
+            result["hash"] = dump::hash_of(&dump).into();
+            if request.dump {
+                result["dump"] = dump;
+            }
+            results.push(result);
+        }
+        results
+    }
+}
+
+struct Envelope<S: Server> {
+    to: Id,
+    message: S::Message,
+    described: Value,
+}
+
+/// The sent messages, by id. In "run", equal messages have the same id.
+struct Sent<S: Server> {
+    all: Vec<Envelope<S>>,
+    ids: Option<HashMap<String, usize>>,
+}
+
+impl<S: Server> Sent<S> {
+    fn new() -> Self {
+        Sent { all: Vec::new(), ids: None }
+    }
+
+    fn add(&mut self, from: Id, to: Id, message: S::Message) -> Value {
+        let mut id = self.all.len();
+        if let Some(ids) = &mut self.ids {
+            id = *ids.entry(dump::parsed(&format!("{:?}", (from, to, &message)), &[]).to_string()).or_insert(id);
+        }
+        if id == self.all.len() {
+            let (term, body) = S::describe(&message);
+            self.all.push(Envelope { to, message, described: message_json(id, from, to, term, &body) });
+        }
+        self.all[id].described.clone()
+    }
+}
+
+/// What raftproof knows of a server.
+#[derive(Clone, Default, PartialEq)]
+struct Known {
+    state: State,
+    log: Vec<Entry>,
+    applied: Vec<Entry>,
+}
+
+impl Known {
+    fn durable(&self) -> (u64, Option<Id>, &[Entry]) {
+        (self.state.term, self.state.vote, &self.log)
+    }
+}
+
+struct Member<S> {
+    server: S,
+    setup: Setup,
+    is_up: bool,
+    known: Known,
+}
+
+impl<S: Server> Member<S> {
+    fn respond(&mut self, request: &Request, sent: &mut Sent<S>, library: &Library) -> Value {
+        let action = request.r#do.as_str();
+        if !IN_EVERY_ADAPTER.contains(&action) && !library.can.contains(&action) {
+            return json!({"unsupported": format!("this adapter does not know {action}")});
+        }
+        json!({"steps": Vec::from_iter(self.step(request, sent))})
+    }
+
+    /// Give the server the input of a request; return its effects.
+    fn take(&mut self, request: &Request, sent: &Sent<S>) -> Host<S> {
+        let mut host = Host {
+            setup: self.setup.clone(),
+            hears_leader: request.hears_leader,
+            sent: Vec::new(),
+            answers: Vec::new(),
+            effects_left: request.crash_after.unwrap_or(i64::MAX),
+            has_lost_write: false,
+        };
+        match request.r#do.as_str() {
+            "restart" => {
+                self.stop();
+                self.server.start(&mut host);
+                self.is_up = true;
+            }
+            "deliver" => self.server.receive(&mut host, sent.all[request.message].message.clone()),
+            "timeout" => self.server.timeout(&mut host),
+            "heartbeat" => self.server.heartbeat(&mut host),
+            "propose" => self.server.propose(&mut host, &request.value),
+            "change" => self.server.change(&mut host, id_of(&request.member), &request.to),
+            "compact" => self.server.compact(&mut host),
+            "read" => self.server.read(&mut host, request.read.as_deref().unwrap_or_default()),
+            "transfer" => self.server.transfer(&mut host, id_of(&request.member)),
+            "check_quorum" => self.server.check_quorum(&mut host),
+            _ => self.stop(),
+        }
+        host
+    }
+
+    fn stop(&mut self) {
+        if self.is_up {
+            self.server.crash();
+        }
+        self.is_up = false;
+    }
+
+    fn look(&self) -> Known {
+        Known { state: self.server.state(), log: self.server.log(), applied: self.server.applied() }
+    }
+
+    /// Execute a request with the same inputs to the library as `step`, but report nothing.
+    fn repeat(&mut self, request: &Request, sent: &Sent<S>) {
+        if is_unseen(&self.take(request, sent)) {
+            self.take(&restart(), sent);
+        }
+        if request.crash_after.is_some() {
+            self.stop();
+        }
+    }
+
+    fn step(&mut self, request: &Request, sent: &mut Sent<S>) -> Option<Value> {
+        let host = self.take(request, sent);
+        if !self.is_up {
+            return None;
+        }
+        let step =
+            if is_unseen(&host) { self.unseen_step(request, host, sent) } else { self.whole_step(request, host, sent) };
+        if request.crash_after.is_some() {
+            self.stop();
+        }
+        step
+    }
+
+    fn whole_step(&mut self, request: &Request, host: Host<S>, sent: &mut Sent<S>) -> Option<Value> {
+        let event = match request.r#do.as_str() {
+            "restart" => "start",
+            "deliver" => "receive",
+            "change" => "propose",
+            same => same,
+        };
+        if event == "start" {
+            self.known.applied.clear();
+        }
+        let now = self.look();
+        let has_effect = now != self.known || !host.sent.is_empty() || !host.answers.is_empty();
+        let mut step = self.step_to(now, event);
+        step["read"] = request.read.clone().into();
+        step["answers"] = host.answers.iter().map(|(read, count)| json!({"read": read, "applied": count})).collect();
+        step["sends"] = host.sent.into_iter().map(|(to, message)| sent.add(self.setup.id, to, message)).collect();
+        if event == "receive" {
+            step["message"] = sent.all[request.message].described.clone();
+        }
+        (has_effect || !["timeout", "heartbeat", "propose"].contains(&event)).then_some(step)
+    }
+
+    /// The server has lost a write before it sent anything. So only the earlier writes of the step count.
+    fn unseen_step(&mut self, request: &Request, host: Host<S>, sent: &mut Sent<S>) -> Option<Value> {
+        let before = self.known.clone();
+        let whole = self.whole_step(request, host, sent);
+        self.take(&restart(), sent);
+        let saved = self.look();
+        if saved.durable() != before.durable() && saved.durable() == self.known.durable() {
+            return whole;
+        }
+        self.known = before.clone();
+        let State { term, vote, last, .. } = saved.state;
+        let role = if term > before.state.term && vote == Some(self.setup.id) { "candidate" } else { "follower" };
+        let state = State { term, vote, role, commit: before.state.commit, last, ..State::default() };
+        let has_written = saved.durable() != before.durable();
+        has_written.then(|| self.step_to(Known { state, log: saved.log, applied: before.applied }, "other"))
+    }
+
+    fn step_to(&mut self, now: Known, event: &str) -> Value {
+        let step = json!({
+            "server": self.setup.id.to_string(), "event": event, "state": state_json(&now.state),
+            "log": change_json(&self.known.log, &now.log), "applied": change_json(&self.known.applied, &now.applied),
+        });
+        self.known = now;
+        step
+    }
+}
+
+fn is_unseen<S: Server>(host: &Host<S>) -> bool {
+    host.has_lost_write && host.sent.is_empty()
+}

@@ -1,0 +1,93 @@
+//! The output of `Debug` as JSON: Rust has no reflection, but this text names every field.
+//!
+//! Nothing of the text is lost, except the fields that are left out, and the order within maps and sets. The audit of
+//! the hashes tests whether that is enough.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use serde_json::{Map, Value};
+
+/// Return the text of `{:?}` as a tree, without some fields.
+pub(crate) fn parsed(text: &str, left_out: &[&str]) -> Value {
+    let mut parser = Parser { rest: text, left_out };
+    let mut items = parser.items();
+    // A hand-written `Debug` may close more brackets than it opens.
+    while !parser.rest.is_empty() {
+        items.push(parser.items().into());
+    }
+    items.into()
+}
+
+/// Return 128 bits, as text.
+pub(crate) fn hash_of(dump: &Value) -> String {
+    let text = dump.to_string();
+    let half = |seed: u8| {
+        let mut hasher = DefaultHasher::new();
+        (seed, &text).hash(&mut hasher);
+        hasher.finish()
+    };
+    format!("{:016x}{:016x}", half(0), half(1))
+}
+
+struct Parser<'a> {
+    rest: &'a str,
+    left_out: &'a [&'a str],
+}
+
+impl Parser<'_> {
+    /// Read items with commas between them, and the bracket after them.
+    fn items(&mut self) -> Vec<Value> {
+        let mut items = Vec::new();
+        // The texts and the brackets of the present item.
+        let mut parts = Vec::new();
+        loop {
+            let (text, delimiter) = self.next_text();
+            if !text.is_empty() {
+                parts.push(Value::from(text.as_str()));
+            }
+            match delimiter {
+                Some('{') => parts.push(self.braces(&text)),
+                Some('(' | '[') => parts.push(self.items().into()),
+                _ if parts.is_empty() => {}
+                _ => items.push(std::mem::take(&mut parts).into()),
+            }
+            if matches!(delimiter, None | Some(')' | ']' | '}')) {
+                return items;
+            }
+        }
+    }
+
+    /// Read up to the next bracket or comma that is not in quotes.
+    fn next_text(&mut self) -> (String, Option<char>) {
+        let (mut is_quoted, mut is_escaped) = (false, false);
+        for (at, character) in self.rest.char_indices() {
+            if !is_quoted && "{}()[],".contains(character) {
+                let text = self.rest[..at].trim().into();
+                self.rest = &self.rest[at + 1..];
+                return (text, Some(character));
+            }
+            is_quoted ^= character == '"' && !is_escaped;
+            is_escaped = character == '\\' && !is_escaped;
+        }
+        (std::mem::take(&mut self.rest).trim().into(), None)
+    }
+
+    /// Read the fields of a struct if a type's name is before the brace, or else a map or a set.
+    fn braces(&mut self, before: &str) -> Value {
+        let mut items = self.items();
+        let owner = before.rsplit(' ').next().unwrap_or_default();
+        if before.is_empty() || before.ends_with(':') {
+            items.sort_by_cached_key(Value::to_string);
+            return items.into();
+        }
+        let mut fields = Map::new();
+        for (position, item) in items.into_iter().enumerate() {
+            let field = item[0].as_str().and_then(|text| text.split(':').next()).unwrap_or_default();
+            let name = format!("{owner}.{field}");
+            if !self.left_out.contains(&name.as_str()) {
+                fields.insert(if fields.contains_key(&name) { format!("{name} {position}") } else { name }, item);
+            }
+        }
+        fields.into()
+    }
+}

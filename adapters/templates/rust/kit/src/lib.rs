@@ -1,0 +1,121 @@
+//! The kit has all of an adapter but the calls of the library: the protocol of docs/guides/lockstep.md, and the hash of
+//! a server's state for `raftproof check --adapter`. Implement [`Server`], and call [`serve`].
+
+mod cluster;
+mod dump;
+mod words;
+
+use std::fmt::Debug;
+
+pub use cluster::serve;
+pub use words::{Body, Entry, Members, State};
+
+/// The name of a server. The first members are 1, 2 and so on; spares follow.
+pub type Id = u64;
+
+/// An implementation of Raft.
+pub struct Library {
+    /// The library and its version, for reports.
+    pub name: String,
+    /// "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and the optional methods of [`Server`].
+    pub can: Vec<&'static str>,
+    /// The fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
+    pub left_out: Vec<&'static str>,
+    /// "duplicating", "unordered" or "fifo".
+    pub network: &'static str,
+    /// "applied" or "appended": when a change of the members counts.
+    pub configuration_from: &'static str,
+}
+
+impl Library {
+    pub fn new(name: &str, can: &[&'static str]) -> Self {
+        let (name, can) = (name.into(), can.into());
+        Library { name, can, left_out: Vec::new(), network: "duplicating", configuration_from: "applied" }
+    }
+}
+
+/// A server of the library, with its disk and its state machine. It outlives crashes.
+///
+/// The hash covers what `Debug` shows. So derive it; for a type of the library that lacks it, show each field that a
+/// step may depend on. Each input must let the library finish all its work. A panic means that the library has failed.
+#[allow(unused_variables)]
+pub trait Server: Debug + Sized {
+    /// Messages are equal if `Debug` shows the same.
+    type Message: Clone + Debug;
+
+    /// Start from the disk alone.
+    fn start(&mut self, host: &mut Host<Self>);
+    /// Drop all but the disk.
+    fn crash(&mut self);
+    fn timeout(&mut self, host: &mut Host<Self>);
+    fn heartbeat(&mut self, host: &mut Host<Self>);
+    fn propose(&mut self, host: &mut Host<Self>, value: &str);
+    fn receive(&mut self, host: &mut Host<Self>, message: Self::Message);
+
+    fn state(&self) -> State;
+    /// Return all entries from index 1 on. Let a snapshot have the list of its entries, so that they are known.
+    fn log(&self) -> Vec<Entry>;
+    /// Return the term and the content of a message.
+    fn describe(message: &Self::Message) -> (u64, Body);
+
+    // Optional: each needs the capability of its name.
+
+    /// Return all entries that the state machine has got.
+    fn applied(&self) -> Vec<Entry> {
+        Vec::new()
+    }
+    /// Make a server a "voter" or a "learner", or "removed".
+    fn change(&mut self, host: &mut Host<Self>, member: Id, to: &str) {}
+    /// Replace the applied entries by a snapshot.
+    fn compact(&mut self, host: &mut Host<Self>) {}
+    /// Begin a linearizable read, which ends with [`Host::answer`]. This needs "applied".
+    fn read(&mut self, host: &mut Host<Self>, name: &str) {}
+    fn transfer(&mut self, host: &mut Host<Self>, to: Id) {}
+    /// No quorum has answered for an election timeout.
+    fn check_quorum(&mut self, host: &mut Host<Self>) {}
+}
+
+/// The place of a server in its cluster, and the options for the library.
+#[derive(Clone)]
+pub struct Setup {
+    pub id: Id,
+    pub first_members: Vec<Id>,
+    pub pre_vote: bool,
+    /// The most entries in one AppendEntries. None leaves it to the adapter.
+    pub batch: Option<usize>,
+}
+
+/// The surroundings of a server during one input.
+pub struct Host<S: Server> {
+    pub setup: Setup,
+    /// For the present message: whether the server has heard from a leader recently.
+    pub hears_leader: bool,
+    sent: Vec<(Id, S::Message)>,
+    answers: Vec<(String, usize)>,
+    /// Writes and messages until the crash.
+    effects_left: i64,
+    has_lost_write: bool,
+}
+
+impl<S: Server> Host<S> {
+    /// With "crash_after", call this before each write to the disk. If it is false, the server has crashed.
+    pub fn may_write(&mut self) -> bool {
+        self.effects_left -= 1;
+        self.has_lost_write |= self.effects_left < 0;
+        self.effects_left >= 0
+    }
+
+    pub fn send(&mut self, to: Id, message: S::Message) {
+        self.effects_left -= 1;
+        if self.effects_left >= 0 {
+            self.sent.push((to, message));
+        }
+    }
+
+    /// Answer a read from a state machine that has this number of entries.
+    pub fn answer(&mut self, read: &str, applied: usize) {
+        if self.effects_left >= 0 {
+            self.answers.push((read.into(), applied));
+        }
+    }
+}

@@ -1,0 +1,92 @@
+"""Narrates the model of another library, from the steps that its adapter reports."""
+
+from collections.abc import Sequence
+from typing import Any, cast
+
+from raftproof.conformance.errors import UnknownStateError
+from raftproof.conformance.exploration.library import Report
+from raftproof.conformance.exploration.process import LibraryMessage, LibraryNode, LibrarySteps, ViolationError
+from raftproof.conformance.exploration.system import node_of
+from raftproof.conformance.lockstep.descriptions import describe_result
+from raftproof.conformance.trace.alone import ServerJudge
+from raftproof.model import Deliver, Property
+from raftproof.raft.process import CrashWithin
+from raftproof.refinement.actions import Refused
+from raftproof.report.labels import PlainLabels
+from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
+from raftproof.report.narration.narrator import Narrator
+from raftproof.report.narration.raft import values_of
+from raftproof.report.narration.records import NarratedStep, Note, ShownEntry, ShownMessage, ShownState
+from raftproof.report.narration.sentences import add_sentence, message_text
+from raftspec import properties
+
+
+class LibraryLabels(PlainLabels):
+    """An adapter counts its servers from 1. Their states are opaque."""
+
+    def process(self, pid: int) -> str:
+        return str(pid + 1)
+
+    def value(self, value: Any) -> str:
+        return repr(value)
+
+    def changes(self, before: Any, after: Any) -> list[str]:
+        return []
+
+
+class LibraryNarrator(Narrator):
+    """Narrates a model whose steps go on after unsafe differences. It judges each step again, to point them out."""
+
+    def __init__(self, steps: LibrarySteps, invariants: Sequence[Property], footer: str) -> None:
+        super().__init__(invariants, LibraryLabels())
+        self._steps = steps
+        self._judge = ServerJudge(steps.library.header, steps.library.names[steps.bounds.servers :], allow=())
+        self.footer = footer
+
+    def values(self, state: LibraryNode) -> dict[str, Any]:
+        return values_of(self.state(state))
+
+    def state(self, state: LibraryNode) -> ShownState:
+        server = node_of(state).server
+        log = (ShownEntry(e.term, "change" if e.configuration else e.data or "") for e in state.state.view.log)
+        vote = "" if server.voted_for is None else self.labels.process(server.voted_for)
+        return ShownState(server.role.value, server.current_term, vote, tuple(log), commit=server.commit_index)
+
+    def message(self, sent: SentEnvelope) -> ShownMessage:
+        to, sender, _ = sent.envelope
+        shown = cast(LibraryMessage, sent.envelope.message).shown
+        return ShownMessage(sender, to, sent.step, shown.term, f"{message_text(shown)} (term {shown.term})")
+
+    def add_details(self, told: NarratedStep, transition: ExecutedEvent) -> None:
+        node = cast(LibraryNode, transition.before.processes[told.lane])
+        input: Any = transition.event.input
+        if isinstance(input, CrashWithin):
+            told.text = told.input = f"will crash in its next step, after {input.outputs} writes and messages"
+            return
+        if transition.event.lost:
+            return
+        move = self._steps.move_of(node, input)
+        told.text = told.input = str(move)
+        if len(move.requests) > 1:
+            told.kind = "crash"
+        outcome = self._steps.library.outcome(node.state, move)
+        if outcome is not None and outcome.report is not None and outcome.report.steps:
+            steps = outcome.report.steps
+            told.changes = [describe_result(step) for step in steps]
+            if told.kind != "crash":
+                add_sentence(told, self.state(node), steps[0])
+            told.text += "".join(f"; it answers read {answer.read}" for step in steps for answer in step.answers)
+            told.notes += self._difference(node, input, outcome.report) if transition.error is None else []
+        prefix = f"{ViolationError.__name__}: "
+        if transition.error is not None and transition.error.startswith(prefix):
+            name, _, reason = transition.error.removeprefix(prefix).partition(": ")
+            told.notes = [Note(name, f"This step breaks {name}", reason)]
+
+    def _difference(self, node: LibraryNode, input: Any, report: Report) -> list[Note]:
+        content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None
+        try:
+            self._judge.judge(node.past, node.state.view.log, report.steps, content)
+        except (Refused, UnknownStateError) as error:
+            reason = f"{error.action}: {error.reason}" if isinstance(error, Refused) else str(error)
+            return [Note(properties.REFINES_THE_SPECIFICATION.name, "Raft forbids this", reason)]
+        return []

@@ -1,0 +1,141 @@
+"""The explorer of another library: each click is a real step, through its adapter."""
+
+from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from typing import Any
+
+from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.exploration.api import SEED
+from raftproof.conformance.exploration.audit import NewStateTests, audit
+from raftproof.conformance.exploration.library import DoubtError, Library
+from raftproof.conformance.exploration.process import AbortedSearch, LibraryMessage, LibrarySteps
+from raftproof.conformance.exploration.system import library_properties, library_system, of_library
+from raftproof.conformance.lockstep.protocol import BEGIN, Adapter, AdapterError, ClusterOptions, LockstepEvent
+from raftproof.conformance.lockstep.run import begin_run
+from raftproof.conformance.lockstep.schedules import SavedSchedule
+from raftproof.conformance.trace.conditions import CONDITIONS
+from raftproof.engine import Event
+from raftproof.errors import UsageError
+from raftproof.model import Envelope, Property, Step
+from raftproof.raft import Bounds
+from raftproof.raft.process import CrashWithin
+from raftproof.report.narration.library import LibraryNarrator
+from raftproof.report.web.addresses import Cursor
+from raftproof.report.web.page import Page
+from raftproof.report.web.raft_explorer import LEADER_GOALS, ClusterExplorer
+from raftproof.wording import counted
+
+Sent = dict[tuple[int, int, bool], list[Envelope]]
+"""The messages of a schedule in their order, by their event, their receiver, and whether that one hears a leader."""
+
+
+class LibraryExplorer(ClusterExplorer):
+    """The cluster of a running adapter, within some bounds; `in_words` describes them. Raises AdapterError."""
+
+    def __init__(self, adapter: Adapter, bounds: Bounds, in_words: str) -> None:
+        names = [str(number) for number in range(1, bounds.all_servers + 1)]
+        begun = begin_run(adapter, names, names[bounds.servers :], SEED, ClusterOptions(bounds.pre_vote, bounds.batch))
+        self.title = f"Explore {begun.implementation}"
+        self._library = Library(adapter, begun, names)
+        self._library.on_new_state = NewStateTests(self._library)
+        steps = LibrarySteps(self._library, bounds, allow=CONDITIONS)
+        properties = library_properties(bounds)
+        narrator = LibraryNarrator(steps, properties, f"{begun.implementation}. Bounds: {in_words}.")
+        with plain_errors():
+            super().__init__(replace(library_system(steps), permute=None), properties, narrator)
+
+    def page(self, address: str, is_live: bool = True) -> Page:
+        with plain_errors():
+            return super().page(address, is_live)
+
+    def cursor(self, address: str) -> Cursor:
+        with plain_errors():
+            return super().cursor(address)
+
+    def goals(self) -> dict[str, Property]:
+        return {goal.name: of_library(goal) for goal in LEADER_GOALS} | super().goals()
+
+    def assumption(self) -> str:
+        with plain_errors():
+            audited = counted(audit(self._library), "step")
+        return f" This assumes that equal hashes have equal futures; {audited} were audited."
+
+    def address_of_schedule(self, schedule: SavedSchedule) -> str:
+        """Return the behaviour with the events of a schedule. Raises UsageError if the library cannot follow them."""
+        cursor = self.cursor("")
+        sent: Sent = {}
+        for pid, step in self.semantics.first_steps:
+            note_sends(sent, BEGIN, pid, step)
+        with plain_errors():
+            for event in schedule.events:
+                if event.do != "restart":  # in the model, it is a part of the crash
+                    self._take(cursor, event, sent)
+        return cursor.address
+
+    def _take(self, cursor: Cursor, event: LockstepEvent, sent: Sent) -> None:
+        pid = self.names.index(event.server)
+        if event.crash_after is not None:
+            cursor.take_event(Event(pid, CrashWithin(event.crash_after)))
+        if event.do == "deliver":
+            envelopes = sent.get((event.source, pid, event.hears_leader), [])[event.position :]
+            fitting = [Event.delivery(envelope) for envelope in envelopes]
+        else:
+            fitting = [each.event for each in cursor.options().values() if is_input(each.event, pid, event)]
+        if not fitting:
+            raise UsageError(f"the model cannot follow event {event.number} of the schedule: leave out --adapter")
+        cursor.take_event(fitting[0])
+        note_sends(sent, event.number, pid, cursor.behaviour.transitions[-1].step)
+
+
+def is_input(candidate: Event, pid: int, event: LockstepEvent) -> bool:
+    input = candidate.input
+    is_request = candidate.pid == pid and isinstance(input, LockstepEvent)
+    return is_request and (input.do, input.member, input.to) == (event.do, event.member, event.to)  # type: ignore[attr-defined]
+
+
+def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
+    for to, message in step.sends if step else ():
+        assert isinstance(message, LibraryMessage)
+        sent.setdefault((source, to, message.hears_leader), []).append(Envelope(to, sender, message))
+
+
+def bounds_around(schedule: SavedSchedule) -> Bounds:
+    """Return bounds that allow the events of a schedule, and one more term, write and crash."""
+    counts = Counter(event.do for event in schedule.events)
+    torn_steps = sum(event.crash_after is not None for event in schedule.events)
+    options: dict[str, Any] = {} if schedule.options.batch is None else {"batch": schedule.options.batch}
+    return Bounds(
+        servers=len(schedule.servers) - len(schedule.spares),
+        spares=len(schedule.spares),
+        network=schedule.network,
+        pre_vote=schedule.options.pre_vote,
+        terms=1 + max((step.state.term for step in schedule.trace), default=0),
+        entries=1 + counts["propose"],
+        crashes=1 + counts["crash"] + torn_steps,
+        torn_steps=torn_steps > 0,
+        heartbeats=counts["heartbeat"],
+        reads=counts["read"],
+        forwarding=True,
+        compactions=counts["compact"],
+        transfers=counts["transfer"],
+        quorum_timeouts=counts["check_quorum"],
+        changes=counts["change"],
+        learners=any(event.to == "learner" for event in schedule.events),
+        **options,
+    )
+
+
+@contextmanager
+def plain_errors() -> Iterator[None]:
+    """Turn the exceptions that end a search into an AdapterError."""
+    try:
+        try:
+            yield
+        except AbortedSearch as aborted:
+            raise aborted.__cause__ or aborted from None
+    except DoubtError as doubt:
+        raise AdapterError(" ".join([f"{doubt.summary}.", *doubt.lines])) from doubt
+    except InconclusiveError as error:
+        raise AdapterError(str(error)) from error

@@ -1,0 +1,110 @@
+"""The suite as a whole: its verdicts, its distinct findings, its files and its options."""
+
+import shlex
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftproof.cli.main import main
+from raftproof.conformance import judge_lockstep_suite
+from raftproof.conformance.lockstep.api import replay_adapter
+from raftproof.conformance.lockstep.driver import LockstepPlan
+from raftproof.conformance.lockstep.protocol import Adapter
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
+from raftproof.conformance.lockstep.schedules import read_schedule
+from raftproof.conformance.suite.api import judge_suite_on
+from raftproof.judgement import Judgement
+from raftproof.raft import MUTANTS
+from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
+
+
+def judged(adapter: Adapter, effort: float = 0.02, sizes: tuple[int, ...] = (3,), **more: Any) -> Judgement:
+    return judge_suite_on(adapter, LockstepPlan(servers=sizes[0], seed=1), sizes, effort, **more)
+
+
+@pytest.mark.thorough(but=["[sizes0"])
+@pytest.mark.parametrize(("sizes", "effort"), [((3,), 0.01), ((1,), 0.02), ((2,), 0.02), ((3, 4, 5), 0.2)])
+def test_the_reference_is_accepted(sizes: tuple[int, ...], effort: float) -> None:
+    judgement = judged(ReferenceAdapter(), effort, sizes)
+    assert judgement.is_accepted, str(judgement)
+    assert not any("cannot follow" in line for line in judgement.details["parts"])
+
+
+class TwoBugs(MUTANTS["forget-log"].variant, MUTANTS["read-locally-without-leader"].variant):  # type: ignore[misc]
+    pass
+
+
+def test_two_bugs_are_both_listed_and_saved(tmp_path: Path) -> None:
+    judgement = judged(ReferenceAdapter(TwoBugs), save=tmp_path / "found.json")
+    schedules = [read_schedule(file) for file in tmp_path.iterdir()]
+    assert {"Linearizable Reads", "Applied Entries Stay"} <= {schedule.rule for schedule in schedules}
+    assert f"finding 2 of {len(schedules)}:" in str(judgement)
+    for schedule in schedules:
+        assert f"breaks {schedule.rule}" in str(judgement)
+        assert replay_adapter(ReferenceAdapter(TwoBugs), schedule, "").rejection.rule == schedule.rule
+
+
+def plain(request: Mapping[str, Any], ask: Ask) -> Any:
+    """An adapter with no capability, which fails on a field that it does not know."""
+    assert not request.keys() & {"batch", "pre_vote", "hears_leader", "crash_after"}
+    assert request["do"] in ("begin", "timeout", "heartbeat", "propose", "deliver", "crash", "restart")
+    if "spares" in request:
+        return {"error": "what are spares?"}
+    return ask(request) | ({"can": []} if request["do"] == "begin" else {})
+
+
+def test_the_report_names_what_the_adapter_lacks() -> None:
+    judgement = judged(Changed(plain))
+    assert judgement.is_accepted, str(judgement)
+    assert judgement.details["left out, because the adapter lacks them"].startswith("change, learners, compact, read")
+
+
+@pytest.mark.parametrize(
+    ("ignored", "figure"),
+    [("read", "reads answered"), ("change", "membership changes"), ("propose", "did not recover")],
+)
+def test_an_adapter_that_ignores_a_request_is_not_accepted(ignored: str, figure: str) -> None:
+    adapter = Changed(lambda request, ask: {"steps": []} if request["do"] == ignored else ask(request))
+    judgement = judged(adapter, 0.015)
+    assert judgement.verdict == "inconclusive"
+    assert figure in judgement.why
+
+
+def test_no_time_is_no_accept() -> None:
+    judgement = judge_suite_on(ReferenceAdapter(), LockstepPlan(max_seconds=0))
+    assert judgement.verdict == "inconclusive"
+    assert "time limit" in judgement.why
+
+
+@pytest.mark.thorough
+def test_workers_change_no_result() -> None:
+    buggy = [*COMMAND, "--mutant", "compare-term-only"]
+    one, two = (judge_lockstep_suite(buggy, 1, servers=3, effort=0.02, workers=workers) for workers in (1, 2))
+    assert one.rejection is not None
+    assert (one.rejection, one.details, one.checked) == (two.rejection, two.details, two.checked)
+
+
+def test_the_command_runs_the_suite_and_draws_each_finding(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    adapter = shlex.join([*COMMAND, "--mutant", "change-before-own-commit"])
+    options = ["--servers", "4", "--effort", "0.001", "--workers", "1", "--save", str(tmp_path / "found.json")]
+    assert main(["judge", "lockstep", "--adapter", adapter, *options]) == 1
+    out, err = capsys.readouterr()
+    assert "script competing-changes" in out.splitlines()[0]
+    assert "1 finding" in err
+    assert (tmp_path / "found.json.html").is_file()
+
+
+@pytest.mark.parametrize(
+    ("options", "complaint"),
+    [
+        ("--effort 0", "invalid effort 0.0"),
+        ("--effort nan", "invalid effort nan"),
+        ("--workers 0", "workers is too small"),
+        ("--effort 2 --steps 100", "--effort is for the suite: it cannot be combined with --steps"),
+    ],
+)
+def test_bad_options(options: str, complaint: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["judge", "lockstep", "--adapter", "never-started", *options.split()]) == 2
+    assert complaint in capsys.readouterr().err

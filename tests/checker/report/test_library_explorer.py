@@ -1,0 +1,47 @@
+"""The explorer drives another library, from empty disks or from a saved schedule."""
+
+import shlex
+from pathlib import Path
+
+import pytest
+
+from raftproof.cli.main import main
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
+from raftproof.raft import MUTANTS, Bounds
+from raftproof.report.commands.explorer import library_page
+from raftproof.report.web.goals import find
+from raftproof.report.web.library_explorer import LibraryExplorer
+from tests.checker.conformance.lockstep.adapters import COMMAND
+
+
+def test_a_way_is_found_and_no_way_is_audited() -> None:
+    explorer = LibraryExplorer(ReferenceAdapter(), Bounds(servers=2, terms=1, entries=0), "")
+    way = find(explorer, "", "2 is leader and 1 votes for 2")
+    page = explorer.page(way.address)
+    assert [step.text for step in page.narration.steps] == [
+        "starts an election for term 1",
+        "votes for 2 in term 1",
+        "becomes leader of term 1 by the vote of 1",
+    ]
+    assert page.options
+    none = find(explorer, "", "two leaders")
+    assert none.address is None
+    assert "steps were audited" in none.text
+
+
+@pytest.mark.parametrize(
+    ("name", "rule"),
+    [
+        ("compare-term-only", "Leader Completeness"),
+        ("persist-vote-later", "One Vote a Term"),
+        ("read-locally-without-leader", "Linearizable Reads"),
+    ],
+)
+def test_a_schedule_can_be_continued_in_other_ways(name: str, rule: str, tmp_path: Path) -> None:
+    file = tmp_path / "found.json"
+    adapter = ["--adapter", shlex.join([*COMMAND, "--mutant", name])]
+    assert main(["judge", "lockstep", *adapter, "--steps", "2000", "--seed", "1", "--save", str(file)]) == 1
+    page, explorer = library_page(ReferenceAdapter(MUTANTS[name].variant), file, None, is_live=True)
+    assert page.narration.title.endswith(f"breaks {rule}")
+    assert len(explorer.page(".".join(page.ids[:-1])).options) > 1
+    assert main(["explorer", str(file), *adapter, "--html", str(tmp_path / "page.html")]) == 0
