@@ -45,7 +45,7 @@ def lower_commit(step: Json) -> None:
 
 def raise_match(step: Json) -> None:
     """The match indexes of a leader are one too high."""
-    match = step["state"].get("match", {})
+    match = step["state"].get("match") or {}
     step["state"]["match"] = {server: index + 1 for server, index in match.items()} or None
 
 

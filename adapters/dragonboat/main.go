@@ -15,7 +15,8 @@ var (
 	observers   = flag.Bool("observers", false, "spares join as observers, and can be promoted")
 )
 
-// No step depends on these fields. Each input sets electionTick, and the rest are constants and scratch space.
+// No step depends on these fields. The inputs that read electionTick set it first.
+// The rest are constants and scratch space.
 var leftOut = []string{
 	"raft.tickCount", "raft.electionTick", "raft.randomizedElectionTimeout", "raft.handlers", "raft.matched",
 	"raft.rl", "inMemory.rl", "inMemory.shrunk",

@@ -76,8 +76,9 @@ func (s *server) tickAfter(elapsed uint64) {
 	s.work()
 }
 
+// Timeout also makes a leader give up a transfer. With CheckQuorum, the request of that name does.
 func (s *server) Timeout() {
-	if s.role() != "leader" {
+	if s.role() != "leader" || (!*checkQuorum && s.field("leaderTransferTarget").Uint() != raft.NoNode) {
 		s.tickAfter(2 * electionTicks)
 	}
 }
@@ -103,7 +104,7 @@ func (s *server) CheckQuorum() {
 
 func (s *server) Receive(m pb.Message) {
 	s.setElapsed(electionTicks)
-	if s.host.HearsLeader {
+	if s.host.HearsLeader || s.role() == "leader" {
 		s.setElapsed(0)
 	}
 	m.Entries = slices.Clone(m.Entries)

@@ -14,7 +14,7 @@ import (
 	"raftproof/kit"
 )
 
-// No step depends on these fields. Followers are never ticked, and each input sets electionElapsed.
+// No step depends on these fields. Followers are never ticked, and electionElapsed is set before it is read.
 var leftOut = []string{
 	"raft.logger", "raftLog.logger", "unstable.logger", "MemoryStorage.callStats",
 	"raft.randomizedElectionTimeout", "raft.electionElapsed",
@@ -112,7 +112,12 @@ func (a *adapter) setElapsed(ticks int) {
 	*(*int)(field.Addr().UnsafePointer()) = ticks
 }
 
+// Timeout also makes a leader give up a transfer. With CheckQuorum, the request of that name does.
 func (a *adapter) Timeout() {
+	if !a.settings.checkQuorum && a.node.BasicStatus().LeadTransferee != raft.None {
+		a.setElapsed(electionTicks)
+		a.node.Tick()
+	}
 	_ = a.node.Campaign()
 	a.work()
 }

@@ -54,7 +54,7 @@ final class Adapter extends TestedServer implements StateMachine {
     private List<String> reachable;
 
     public static void main(String[] arguments) throws Exception {
-        var can = List.of("change");
+        var can = List.of("change", "learners");
         serve(new Cluster.Library("jgroups-raft 1.1.4", "fifo", "applied", can, List.of(), Adapter::new), arguments);
     }
 

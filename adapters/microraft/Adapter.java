@@ -5,6 +5,7 @@ import io.microraft.impl.task.*;
 import io.microraft.model.message.*;
 import io.microraft.statemachine.StateMachine;
 import io.microraft.transport.Transport;
+import java.io.*;
 import java.time.*;
 import java.util.*;
 import java.util.concurrent.TimeUnit;
@@ -31,17 +32,25 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
             "Adapter.now", "Adapter.wasRemoved", "RaftNodeImpl.random", "RaftNodeImpl.clock", "RaftNodeImpl.config",
             "RaftNodeImpl.raftNodeReportListener", "RaftNodeImpl.terminalReport");
 
+    private static Throwable logged;
+
     private RaftNodeImpl node;
     private final Disk disk = new Disk(() -> show("start"));
     private final Queue<Runnable> tasks = new ArrayDeque<>();
     private final Map<Class<?>, Runnable> timers = new HashMap<>();
-    private Instant now = Instant.EPOCH;
+    private Instant now = Instant.EPOCH.plus(Duration.ofDays(1)); // the library takes the time 0 for "long ago"
     /** The state machine is the list of its entries, and so is a snapshot. */
     private final List<Json> machine = new ArrayList<>();
     private boolean wasRemoved;
 
     public static void main(String[] arguments) throws Exception {
-        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "off");
+        System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
+        // The library catches the exceptions of its tasks, and only logs them.
+        System.setErr(new PrintStream(OutputStream.nullOutputStream()) {
+            public void println(Object line) {
+                if (line instanceof Throwable failure) logged = failure;
+            }
+        });
         new Cluster(new Cluster.Library("MicroRaft 0.9", "duplicating", "appended", CAN, LEFT_OUT, Adapter::new))
                 .serve();
     }
@@ -121,6 +130,9 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
 
     void settle() {
         while (!tasks.isEmpty()) tasks.remove().run();
+        var failure = logged;
+        logged = null;
+        if (failure != null) throw new IllegalStateException(failure + " at " + failure.getStackTrace()[0]);
     }
 
     Json state() {
@@ -184,7 +196,8 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
     }
 
     public void send(RaftEndpoint to, RaftMessage message) {
-        send(Objects.requireNonNull(Words.name(to)), Words.message(message), message);
+        // A follower that gets a snapshot without knowing its leader responds to null.
+        if (to != null) send(Words.name(to), Words.message(message), message);
     }
 
     public boolean isReachable(RaftEndpoint endpoint) {

@@ -57,7 +57,7 @@ final class Adapter extends TestedServer {
     public static void main(String[] arguments) throws Exception {
         System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "error");
         OneThread.install(GROUP);
-        var can = List.of("change");
+        var can = List.of("change", "learners");
         serve(new Cluster.Library("SOFAJRaft 1.4.1", "unordered", "appended", can, List.of(), Adapter::new), arguments);
     }
 
@@ -65,7 +65,7 @@ final class Adapter extends TestedServer {
         super(cluster, name);
     }
 
-    void start() {
+    void start() throws IOException {
         applied = "";
         var options = new NodeOptions();
         options.setFsm(new Machine());

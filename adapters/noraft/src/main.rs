@@ -29,6 +29,7 @@ struct Noraft {
 impl Server for Noraft {
     type Message = Packet;
     const NAME: &str = "noraft 0.7.1";
+    const CAN: &'static [&'static str] = &["change", "learners"];
 
     fn new(id: u64, voters: &[u64]) -> Self {
         let config = ClusterConfig { voters: voters.iter().copied().map(NodeId::new).collect(), ..Default::default() };

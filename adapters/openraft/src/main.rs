@@ -40,6 +40,7 @@ struct Openraft {
 impl Server for Openraft {
     type Message = Message;
     const NAME: &str = "openraft 0.10.0-alpha.37";
+    const CAN: &'static [&'static str] = &["change", "learners"];
 
     fn new(id: u64, voters: &[u64]) -> Self {
         let store = Store::default();

@@ -36,8 +36,8 @@ pub struct Adapter {
     reads: BTreeMap<String, u64>,
 }
 
-/// The library's types show too little, so this lists their fields. It leaves out the election timer, which each input
-/// sets, and the constants.
+/// The library's types show too little, so this lists their fields. It leaves out the constants, and the election
+/// timer: the inputs that read it set it first.
 impl fmt::Debug for Adapter {
     fn fmt(&self, formatter: &mut fmt::Formatter) -> fmt::Result {
         let saved = self.disk.initial_state().unwrap();
@@ -184,8 +184,9 @@ impl Server for Adapter {
         self.reads.clear();
     }
 
+    /// This also makes a leader give up a transfer. With CheckQuorum, the request of that name does.
     fn timeout(&mut self, host: &mut Host<Self>) {
-        if !self.is_leader() {
+        if !self.is_leader() || (!self.options.check_quorum && self.node().raft.lead_transferee.is_some()) {
             self.tick_after(ELECTION_TICKS);
             self.work(host);
         }

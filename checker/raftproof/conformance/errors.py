@@ -14,5 +14,9 @@ class UnknownStateError(InconclusiveError):
     """A server has differed from the specification, and its state is not known any more."""
 
 
+class NoResponseError(InconclusiveError):
+    """An adapter has not responded in time. A slow adapter is not wrong, but nothing may pass after this."""
+
+
 class MalformedStepError(RaftproofError):
     """Raised for a step that contradicts itself: an error of the recording, not of the implementation."""

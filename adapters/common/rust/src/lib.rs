@@ -10,6 +10,8 @@ pub trait Server {
     type Message: Clone;
     const NAME: &str;
     const NETWORK: &str = "duplicating";
+    /// "change" and "learners", if the library has them.
+    const CAN: &'static [&'static str] = &[];
     /// The requests for which the library has no feature.
     const UNSUPPORTED: &[&str] = &[];
 
@@ -90,7 +92,7 @@ impl<S: Server> Cluster<S> {
             "format": "raftproof/trace/1", "servers": request["servers"], "network": S::NETWORK,
             "configuration_from": "appended",
         });
-        json!({"peer": S::NAME, "header": header, "steps": steps})
+        json!({"peer": S::NAME, "header": header, "can": S::CAN, "steps": steps})
     }
 
     fn respond(&mut self, request: &Value) -> Value {

@@ -44,6 +44,7 @@ final class Cluster {
     private final List<Envelope> messages = new ArrayList<>();
     private final Map<String, Envelope> distinctMessages = new HashMap<>();
     private final Dumper dumper;
+    private final Dumper messageDumper = new Dumper(List.of());
     private boolean mergesMessages;
     private Path folder;
 
@@ -80,7 +81,7 @@ final class Cluster {
     Json register(Envelope sent) {
         if (mergesMessages) {
             var link = Arrays.asList(sent.shown().get("from"), sent.shown().get("to"));
-            var known = distinctMessages.putIfAbsent(link + dumper.text(sent.message(), (field, value) -> value), sent);
+            var known = distinctMessages.putIfAbsent(link + messageDumper.text(sent.message(), (field, value) -> value), sent);
             if (known != null) return known.shown();
         }
         messages.add(sent);
@@ -122,7 +123,7 @@ final class Cluster {
         for (var input : request.inputs()) {
             var result = server.respond(input);
             results.add(result);
-            if (!result.containsKey("steps")) return results;
+            if (!result.containsKey("steps")) break;
             var dump = dumper.text(server, server::hashed);
             var hash = MessageDigest.getInstance("SHA-256").digest(dump.getBytes(StandardCharsets.UTF_8));
             result.put("hash", Base64.getEncoder().encodeToString(hash));

@@ -10,8 +10,8 @@ import java.util.stream.IntStream;
 /**
  * Writes all that is reachable from an object as JSON, private fields included.
  *
- * Hash tables are sorted. Two references to a small object look like two equal objects. Static fields do not count, and
- * of a future only whether it is done. The audit of the hashes tests whether that is enough.
+ * Hash tables are sorted. Two references to a small object look like two equal objects. Static fields do not count, nor
+ * the callbacks of a future. The audit of the hashes tests whether that is enough.
  */
 final class Dumper {
     private record Named(String name, Field field) {}
@@ -22,7 +22,7 @@ final class Dumper {
     private final List<String> leftOut;
     private final Map<Class<?>, List<Named>> fields = new HashMap<>();
     private final Map<Object, Integer> enclosing = new IdentityHashMap<>();
-    private final Map<Object, Integer> large = new IdentityHashMap<>();
+    private final Map<Object, UUID> large = new IdentityHashMap<>();
     private final StringBuilder out = new StringBuilder();
     private BiFunction<String, Object, Object> hashed;
 
@@ -43,7 +43,7 @@ final class Dumper {
     private void dump(Object value, String where) {
         if (value == null || value instanceof Boolean || value instanceof Integer || value instanceof Long) {
             out.append(value);
-        } else if (isPlain(value)) {
+        } else if (value instanceof Enum || (isOfTheJdk(value.getClass()) && isPlain(value))) {
             appendText(value.toString());
         } else if (large.containsKey(value)) {
             out.append("\"the large object ").append(large.get(value)).append('"');
@@ -51,8 +51,9 @@ final class Dumper {
             out.append("\"the enclosing object ").append(enclosing.get(value)).append('"');
         } else {
             int start = out.length();
-            dumpParts(value, where);
-            if (out.length() - start > LARGE) large.put(value, out.substring(start).hashCode());
+            if (isOfTheJdk(value.getClass())) dumpContent(value, where);
+            else dumpFields(value, where);
+            if (out.length() - start > LARGE) large.put(value, UUID.nameUUIDFromBytes(out.substring(start).getBytes()));
             enclosing.remove(value);
         }
     }
@@ -68,11 +69,12 @@ final class Dumper {
 
     private static boolean isPlain(Object value) {
         return value instanceof CharSequence || value instanceof Number || value instanceof Character
-                || value instanceof Enum || value instanceof Class || value instanceof AtomicBoolean
+                || value instanceof Throwable || value instanceof Class || value instanceof AtomicBoolean
                 || value instanceof UUID || value instanceof Temporal || value instanceof TemporalAmount;
     }
 
-    private void dumpParts(Object value, String where) {
+    /** Writes an object of the JDK, whose fields cannot be read, or the part that an object inherits from the JDK. */
+    private void dumpContent(Object value, String where) {
         if (value instanceof Map<?, ?> map) {
             var pairs = map.entrySet().stream().map(pair -> Arrays.asList(pair.getKey(), pair.getValue())).toList();
             dumpItems(pairs, map instanceof SortedMap || map instanceof LinkedHashMap, where);
@@ -83,7 +85,7 @@ final class Dumper {
         } else if (value instanceof Object[] items) {
             int length = items.length;
             while (length > 0 && items[length - 1] == null) length--; // buffers are mostly empty
-            dumpItems(Arrays.asList(items).subList(0, length), true, where);
+            dumpItems(List.of(items.length, Arrays.asList(items).subList(0, length)), true, where);
         } else if (value.getClass().isArray()) {
             var items = IntStream.range(0, Array.getLength(value)).mapToObj(i -> Array.get(value, i));
             dumpItems(items.toList(), true, where);
@@ -92,14 +94,22 @@ final class Dumper {
         } else if (value instanceof AtomicReference<?> reference) {
             dump(reference.get(), where);
         } else if (value instanceof Future<?> future) {
-            out.append(future.isDone());
+            dumpItems(outcomeOf(future), true, where);
         } else if (value instanceof Lock || value instanceof ReadWriteLock || value.getClass() == Object.class) {
             out.append("null"); // locks are free between two steps
-        } else if (isOfTheJdk(value.getClass())) {
+        } else if (isPlain(value)) {
+            appendText(value.toString());
+        } else {
             throw new IllegalArgumentException(
                     "cannot read the " + value.getClass() + " in " + where + ": leave it out if no step depends on it");
-        } else {
-            dumpFields(value);
+        }
+    }
+
+    private static List<?> outcomeOf(Future<?> future) {
+        try {
+            return future.isDone() ? Arrays.asList("done", future.get()) : List.of();
+        } catch (Exception failure) {
+            return List.of("failed", failure.toString());
         }
     }
 
@@ -115,8 +125,14 @@ final class Dumper {
         out.append('[').append(String.join(",", texts)).append(']');
     }
 
-    private void dumpFields(Object value) {
+    private void dumpFields(Object value, String where) {
         out.append("{\"class\":\"").append(value.getClass().getName()).append('"');
+        Class<?> base = value.getClass();
+        while (!isOfTheJdk(base)) base = base.getSuperclass();
+        if (base != Object.class && base != Record.class) {
+            out.append(",\"inherited\":");
+            dumpContent(value, where);
+        }
         for (var named : fields.computeIfAbsent(value.getClass(), this::fieldsOf)) {
             out.append(",\"").append(named.name()).append("\":");
             try {
@@ -142,6 +158,6 @@ final class Dumper {
     }
 
     private static boolean isOfTheJdk(Class<?> type) {
-        return type.getModule().isNamed();
+        return type.isArray() || type.getModule().isNamed();
     }
 }

@@ -100,7 +100,7 @@ abstract class Server {
     private Cluster.Envelope received;
     private String read;
     private int effectsLeft = Integer.MAX_VALUE;
-    private boolean hasLostWrite, isUp, isStarting, isReporting = true;
+    private boolean hasLostWrite, isUp, isStarting, isReadingDisk, isReporting = true;
 
     // What raftproof knows of the server
     private Json shown;
@@ -112,7 +112,7 @@ abstract class Server {
         }
         try {
             return Json.of("steps", stepsOf(() -> take(request)));
-        } catch (Exception | AssertionError failure) {
+        } catch (Throwable failure) {
             return Json.of("error", failure + " at " + Arrays.stream(failure.getStackTrace()).findFirst().orElse(null));
         }
     }
@@ -179,6 +179,7 @@ abstract class Server {
 
     /** Reports all that has happened since the last step. */
     final void show(String event) {
+        if (isReadingDisk) return;
         var state = state();
         if (event.equals("start")) machine = List.of();
         show(event, state, wholeLog(state.number("last")), List.copyOf(applied()));
@@ -215,7 +216,11 @@ abstract class Server {
         var logInMemory = wholeLog(inMemory.number("last"));
         var machineInMemory = List.copyOf(applied());
         crash();
+        effectsLeft = Integer.MAX_VALUE;
+        isReadingDisk = true;
         start();
+        isReadingDisk = false;
+        outbox.clear();
         var saved = state();
         var savedLog = wholeLog(saved.number("last"));
         boolean isUnchanged = hasSameVote(saved, shown) && savedLog.equals(log);

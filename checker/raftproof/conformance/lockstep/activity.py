@@ -24,6 +24,9 @@ FIGURES = (
 )
 """The figures that are compared with the reference."""
 
+RARE_FIGURES = ("snapshots installed", "reads answered")
+"""A few thousand random events may miss these by chance, so only the suite requires them."""
+
 
 class Activity:
     """The figures of one run."""

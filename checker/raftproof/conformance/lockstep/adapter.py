@@ -15,7 +15,7 @@ from typing import Any
 
 import msgspec
 
-from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.errors import NoResponseError
 from raftproof.conformance.lockstep.protocol import AdapterError, StoppedError, shown
 from raftproof.errors import UsageError
 from raftproof.lines import MAX_LINE_BYTES
@@ -62,6 +62,7 @@ class AdapterProcess:
     def _start(self) -> None:
         self._has_responded = False
         self._has_failed = False
+        self._has_said_error = False
         pipe = subprocess.PIPE
         program = self._words[0]
         try:  # in its own session, so that its children can be killed too
@@ -89,9 +90,17 @@ class AdapterProcess:
 
     def ask(self, request: Mapping[str, Any]) -> Any:
         """Send a request; return the response as plain JSON values."""
-        if self._has_failed and request["do"] == "begin":
+        if request["do"] != "begin":
+            return self._ask(request)
+        if self._has_said_error and not self._has_failed:
+            with suppress(StoppedError):  # it may have ended after that
+                return self._ask(request)
+        if self._has_failed:
             self.close()
             self._start()
+        return self._ask(request)
+
+    def _ask(self, request: Mapping[str, Any]) -> Any:
         self._has_failed = True  # until the response has proved valid
         line = self._line(request)
         if len(line) > MAX_LINE_BYTES:
@@ -105,13 +114,14 @@ class AdapterProcess:
             raise AdapterError(f"{self.name} sent invalid JSON {said!r} in response to {shown(request)}") from error
         self._has_responded = True
         self._has_failed = False
+        self._has_said_error = isinstance(response, dict) and "error" in response
         return response
 
     def _line(self, request: Mapping[str, Any]) -> bytes:
         """Send a request; return the line of its response.
 
         Raises AdapterError if the adapter ends before its first response, StoppedError if it ends later,
-        InconclusiveError after a timeout, because a slow adapter is not wrong.
+        NoResponseError after a timeout, because a slow adapter is not wrong.
         """
         line = self._exchange(msgspec.json.encode(request) + b"\n")
         if line:
@@ -123,7 +133,7 @@ class AdapterProcess:
         stderr = b"".join(self._stderr_lines).decode(errors="replace").strip()
         text = f"{self.name} {problem}" + (f"; last lines on stderr: {stderr}" if stderr else "")
         if line is None:
-            raise InconclusiveError(text)
+            raise NoResponseError(text)
         raise StoppedError(text) if self._has_responded else AdapterError(text)
 
     def _exchange(self, request: bytes) -> bytes | None:

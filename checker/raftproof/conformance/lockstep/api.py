@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from raftproof.conformance.errors import InconclusiveError
-from raftproof.conformance.lockstep.activity import FIGURES
+from raftproof.conformance.lockstep.activity import FIGURES, RARE_FIGURES
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, ProgressCallback, differs, drive
 from raftproof.conformance.lockstep.findings import distinct_findings, finding_of, findings_in_words, schedule_in_words
@@ -122,7 +122,7 @@ def judge_adapter(
         # The reference is limited in time only if the adapter has ended early: a complete run needs all its figures.
         reference_plan = replace(plan, network=run.network, max_seconds=plan.max_seconds if why else None)
         reference = drive(ReferenceAdapter(), reference_plan)
-        missing = missing_figure(outcome, reference)
+        missing = missing_figure(outcome, reference, RARE_FIGURES)
         if missing and differs(outcome.differences):
             details["not covered"] = missing
         else:
@@ -130,8 +130,8 @@ def judge_adapter(
         details |= figure_details(outcome, reference)
 
     if not outcome.rejected and outcome.schedules and not outcome.why:
-        search = HarmSearch(adapter, plan, outcome)
-        search.search(is_over)
+        search = HarmSearch(adapter, plan, outcome, is_over)
+        search.search()
         details["search for a violation"] = f"{search.requests:,} further requests"
         if not outcome.rejected and not differs(outcome.differences):
             why = why or search.why
@@ -139,7 +139,7 @@ def judge_adapter(
         if not outcome.rejected and shortest is not None:
             details |= findings_in_words([finding_of(shortest, "lead to the first difference")], adapter.name, save)
 
-    findings = distinct_findings(adapter, plan, outcome.rejected)
+    findings = distinct_findings(adapter, plan, outcome.rejected, is_over)
     details |= findings_in_words(findings, adapter.name, save)
     return Judgement(
         subject=f"{run.implementation} in lockstep, seed {plan.seed}",
@@ -171,13 +171,13 @@ def figure_details(outcome: LockstepOutcome, reference: LockstepOutcome) -> dict
     }
 
 
-def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome) -> str:
+def missing_figure(outcome: LockstepOutcome, reference: LockstepOutcome, excused: Collection[str] = ()) -> str:
     """Return the first figure and the first recovery that only the reference achieved; "" if there is none."""
     reasons = []
     lacking = {*outcome.unsupported, *(outcome.last.undeclared if outcome.last else ())}
     for figure in FIGURES:
         is_supported = lacking.isdisjoint(REQUESTS_NEEDED.get(figure, ()))
-        if is_supported and reference.figures[figure] and not outcome.figures[figure]:
+        if is_supported and figure not in excused and reference.figures[figure] and not outcome.figures[figure]:
             reasons.append(
                 f"{figure}: 0, but {reference.figures[figure]:,} for the reference; "
                 "all steps are allowed, but do not cover this"

@@ -25,8 +25,8 @@ from raftproof.model import Network
 STEPS_OF_A_RUN = 400
 """Requests in a run if the number of runs is not given."""
 
-MAX_REJECTED = 8
-"""The most rejected runs that an outcome keeps: each has to be shrunk."""
+MAX_REJECTED = 3
+"""The most rejected runs for one rule that an outcome keeps: each has to be shrunk."""
 
 ProgressCallback = Callable[[int, float], None]
 
@@ -158,9 +158,10 @@ class LockstepOutcome:
         self.keep_if_rejected(run, f"request {run.requests:,} of run {self.runs}")
 
     def keep_if_rejected(self, run: LockstepRun, place: str) -> None:
-        if run.rejection is None or len(self.rejected) >= MAX_REJECTED:
+        if run.rejection is None:
             return
-        if all(known.run.kind != run.kind for known in self.rejected):
+        alike = [known for known, _ in self.rejected if known.rejection and known.rejection.rule == run.rejection.rule]
+        if len(alike) < MAX_REJECTED and all(known.kind != run.kind for known in alike):
             self.rejected.append(RejectedRun(run, place))
 
 
@@ -186,10 +187,14 @@ def play_random_events(run: LockstepRun, seed: int, requests: int, is_over: Call
 
 
 def drive(
-    adapter: Adapter, plan: LockstepPlan, progress: ProgressCallback | None = None, play: Play = play_random_events
+    adapter: Adapter,
+    plan: LockstepPlan,
+    progress: ProgressCallback | None = None,
+    play: Play = play_random_events,
+    outcome: LockstepOutcome | None = None,
 ) -> LockstepOutcome:
-    """Execute all runs. A rejection ends them, unless the plan goes on."""
-    outcome = LockstepOutcome()
+    """Execute all runs, and add them to a new or a given outcome. A rejection ends them, unless the plan goes on."""
+    outcome = outcome or LockstepOutcome()
     started = time.monotonic()
     is_over = plan.timer()
     for number in range(plan.number_of_runs):

@@ -1,8 +1,9 @@
 """Findings: short schedules that break a rule. One bug shows in many runs, so findings of one kind are merged."""
 
 import shlex
-from collections.abc import Hashable, Iterable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -45,10 +46,11 @@ def finding_of(run: LockstepRun, effect: str) -> Finding:
     return Finding(run.rejection, run.causes, run.kind, schedule_of(run), schedule_in_words(run, effect))
 
 
-def shrunk_finding(adapter: Adapter, plan: LockstepPlan, rejected: RejectedRun) -> Finding:
+def shrunk_finding(adapter: Adapter, plan: LockstepPlan, rejected: RejectedRun, is_over: Callable[[], bool]) -> Finding:
     found, place = rejected
     assert found.rejection is not None
-    shrinker = ScheduleShrinker(lambda: plan.begin(adapter, found.seed), found.rejection.rule, plan.shrink_requests)
+    begin = partial(plan.begin, adapter, found.seed)
+    shrinker = ScheduleShrinker(begin, found.rejection.rule, plan.shrink_requests, is_over)
     run = shrinker.shrink(found.events)
     details = {"found": f"{place}; shrunk in {counted(shrinker.runs, 'run')}"}
     if run is None:
@@ -59,8 +61,10 @@ def shrunk_finding(adapter: Adapter, plan: LockstepPlan, rejected: RejectedRun) 
     return replace(finding, rejection=replace(finding.rejection, where=where), details=details | finding.details)
 
 
-def distinct_findings(adapter: Adapter, plan: LockstepPlan, rejected: Iterable[RejectedRun]) -> list[Finding]:
-    return shortest_of_each_kind(shrunk_finding(adapter, plan, each) for each in rejected)
+def distinct_findings(
+    adapter: Adapter, plan: LockstepPlan, rejected: Iterable[RejectedRun], is_over: Callable[[], bool]
+) -> list[Finding]:
+    return shortest_of_each_kind(shrunk_finding(adapter, plan, each, is_over) for each in rejected)
 
 
 def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:

@@ -5,12 +5,11 @@ shrinks the schedule that leads to each difference, and continues it from there 
 """
 
 from collections.abc import Callable
-from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 from itertools import cycle
 
-from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.errors import InconclusiveError, NoResponseError
 from raftproof.conformance.lockstep.driver import (
     DifferingRun,
     LockstepOutcome,
@@ -37,7 +36,10 @@ class HarmSearch:
         why: The reason if the search is incomplete.
     """
 
-    def __init__(self, adapter: Adapter, plan: LockstepPlan, outcome: LockstepOutcome) -> None:
+    def __init__(
+        self, adapter: Adapter, plan: LockstepPlan, outcome: LockstepOutcome, is_over: Callable[[], bool]
+    ) -> None:
+        self._is_over = is_over
         self._adapter = adapter
         self._plan = plan
         self._outcome = outcome
@@ -57,7 +59,8 @@ class HarmSearch:
         # The shrinker looks for rejections, so this plan rejects this one difference and allows all others.
         plan = replace(self._plan, strict=True, allow=tuple(CONDITIONS.keys() - {name}))
         begin = partial(plan.begin, self._adapter, run.seed)
-        return ScheduleShrinker(begin, self._differences[name].first.rule, plan.shrink_requests).shrink(run.events)
+        rule = self._differences[name].first.rule
+        return ScheduleShrinker(begin, rule, plan.shrink_requests, self._is_over).shrink(run.events)
 
     def first_difference(self) -> LockstepRun | None:
         """Return the shortest run up to the first difference that is not allowed; an unsafe one if there is one."""
@@ -65,25 +68,30 @@ class HarmSearch:
         unsafe = [name for name in names if self._differences[name].is_unsafe]
         return next((self._shortest[name] for name in unsafe or names), None)
 
-    def search(self, is_over: Callable[[], bool]) -> None:
+    def search(self) -> None:
         """Continue the shortest runs at random, until one is rejected."""
         for number, start in zip(range(self._plan.steps // CONTINUATION), cycle(self._shortest.values())):
-            with suppress(InconclusiveError):  # neither confirms nor refutes a violation
+            try:
                 run = replay(partial(self._plan.begin, self._adapter, start.seed), start.events)
-                self._continue(run, seed_of_walk(self._plan.seed, number), is_over)
+                self._continue(run, seed_of_walk(self._plan.seed, number))
                 if run.rejection is not None:
                     place = f"request {self.requests:,} of a search that began with the differences"
                     self._outcome.keep_if_rejected(run, place)
                     return
-            if is_over():
+            except NoResponseError as error:
+                self.why = str(error)
+                return
+            except InconclusiveError:  # neither confirms nor refutes a violation
+                pass
+            if self._is_over():
                 self.why = "time limit reached in the search for a violation"
                 break
 
-    def _continue(self, run: LockstepRun, seed: int, is_over: Callable[[], bool]) -> None:
+    def _continue(self, run: LockstepRun, seed: int) -> None:
         before = run.requests
         try:
-            play_random_events(run, seed, before + CONTINUATION, is_over)
-            recovers(run, is_over)
+            play_random_events(run, seed, before + CONTINUATION, self._is_over)
+            recovers(run, self._is_over)
         finally:
             self.requests += run.requests - before
             for name, found in run.validator.differences.items():

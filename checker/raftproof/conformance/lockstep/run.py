@@ -187,6 +187,8 @@ class LockstepRun:
     def _is_possible(self, event: LockstepEvent, sent: SentMessage | None) -> bool:
         if event.do in self.unsupported or event.do in self.undeclared or (event.do == "deliver" and sent is None):
             return False
+        if event.to == "learner" and "learners" not in self.can:
+            return False
         is_down = event.server in self.down
         return is_down if event.do == "restart" else not is_down
 

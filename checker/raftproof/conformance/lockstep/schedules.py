@@ -48,7 +48,8 @@ class ScheduleShrinker:
     `runs` and `requests` count them.
     """
 
-    def __init__(self, begin: Begin, rule: str, max_requests: int) -> None:
+    def __init__(self, begin: Begin, rule: str, max_requests: int, is_over: Callable[[], bool] = lambda: False) -> None:
+        self._is_over = is_over
         self._begin = begin
         self._rule = rule
         self._max_requests = max_requests
@@ -57,8 +58,8 @@ class ScheduleShrinker:
 
     @property
     def is_exhausted(self) -> bool:
-        """Whether the limit of requests is reached."""
-        return self.requests >= self._max_requests
+        """Whether the limit of requests or of time is reached."""
+        return self.requests >= self._max_requests or self._is_over()
 
     def shrink(self, events: Sequence[LockstepEvent]) -> LockstepRun | None:
         """Return a run from which no event can be removed, or the shortest within the limits.

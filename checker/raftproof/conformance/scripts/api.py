@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import closing
 from typing import NamedTuple
 
-from raftproof.conformance.errors import InconclusiveError
+from raftproof.conformance.errors import InconclusiveError, NoResponseError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
 from raftproof.conformance.lockstep.protocol import Adapter, StoppedError
 from raftproof.conformance.scripts import figure_8, membership
@@ -74,7 +74,10 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
         cluster = ScriptedCluster(adapter, script.servers, allow=allow, strict=strict)
     except InconclusiveError as error:
         return Judgement(f"{adapter.name}, script {name}", 0, "steps", TraceValidator.against, why=str(error))
-    why, failure = follow(script, cluster)
+    try:
+        why, failure = follow(script, cluster)
+    except NoResponseError as error:
+        why, failure = str(error), None
     rejection = cluster.rejection or failure
     validator = cluster.validator
     return Judgement(
@@ -92,9 +95,14 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
 
 
 def follow(script: Script, cluster: ScriptedCluster) -> tuple[str, Rejection | None]:
-    """Run a script. Return the reason if the library cannot follow it, and the rejection if the library fails."""
+    """Run a script. Return the reason if the library cannot follow it, and the rejection if the library fails.
+
+    Raises NoResponseError.
+    """
     try:
         script.run(cluster)
+    except NoResponseError:
+        raise
     except InconclusiveError as error:
         cluster.note("where the script ended")
         return f"cannot follow the script: {error}", None

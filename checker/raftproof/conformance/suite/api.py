@@ -14,7 +14,7 @@ from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterPr
 from raftproof.conformance.lockstep.api import missing_figure
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, add_difference, drive
 from raftproof.conformance.lockstep.findings import findings_in_words, shortest_of_each_kind
-from raftproof.conformance.lockstep.protocol import Adapter
+from raftproof.conformance.lockstep.protocol import Adapter, AdapterError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.suite.parts import SIZES, Part, PartResult, abilities_of, parts_for, run_part
@@ -28,7 +28,19 @@ from raftproof.tasks import LocalTasks, WorkerLostError
 
 MAX_EFFORT = 1_000
 
-WANTED = ("change", "learners", "compact", "read", "transfer", "check_quorum", "pre_vote", "crash_after", "applied")
+WANTED = (
+    "change",
+    "learners",
+    "compact",
+    "read",
+    "transfer",
+    "check_quorum",
+    "pre_vote",
+    "hears_leader",
+    "batch",
+    "crash_after",
+    "applied",
+)
 """The capabilities without which the suite tests less. The report names those that the adapter lacks."""
 
 RunParts = Callable[[Sequence[Part], float | None], Iterator[PartResult]]
@@ -180,13 +192,20 @@ def with_results(
         for difference in result.differences.values():
             add_difference(differences, difference, str(result.part))
     findings = shortest_of_each_kind(found.within(str(each.part)) for each in results for found in each.findings)
+    failed = next((result for result in results if result.error), None)
+    if failed and not findings:
+        raise AdapterError(f"{failed.error} (in {failed.part}; --servers N tests only one size)")
     first_differences = [result.first_difference for result in results if result.first_difference]
+    first_differences.sort(key=lambda finding: not finding.causes)  # unsafe ones first
     details: dict[str, Any] = findings_in_words(findings or first_differences[:1], command, save)
     details["parts"] = tuple(f"{result.part}: {result.summary}" for result in results)
     lacking = [name for name in WANTED if name not in can]
     lacking += sorted({do for result in results for do in result.unsupported} - {*lacking})
     if lacking:
         details["left out, because the adapter lacks them"] = ", ".join(lacking)
+    unfollowed = [str(result.part) for result in results if result.unfollowed]
+    if unfollowed:
+        details["not covered, because the library cannot follow them"] = "; ".join(unfollowed)
     return replace(
         judgement,
         rejection=findings[0].rejection if findings else None,

@@ -4,8 +4,8 @@ import time
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
-from typing import Literal, NamedTuple
+from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, differs, drive
@@ -27,6 +27,9 @@ REQUESTS_OF_SCENES = 150
 """The length of a run of random scenes. Few bugs need more, and old runs get stuck."""
 
 SHRINK_REQUESTS = 20_000
+
+HARM_REQUESTS = 400
+"""The random requests after the differences of each part."""
 
 
 @dataclass(frozen=True)
@@ -61,7 +64,7 @@ def abilities_of(adapter: Adapter, plan: LockstepPlan) -> frozenset[str]:
     with suppress(AdapterError):  # it may know nothing of spares
         run = replace(plan, spares=1).begin(adapter, SEED)
         run.execute(LockstepEvent(1, "change", run.servers[0], member=run.servers[-1], to="voter"))
-        if "change" not in run.unsupported and run.rejection is None:
+        if "change" not in run.unsupported:
             return can | {"change"}
     return can
 
@@ -121,80 +124,116 @@ def parts_of_size(servers: int, can: Collection[str]) -> Iterator[Part]:
         yield Part("search", plan(50_000 if changes else 25_000), limits=limits)
 
 
-class PartResult(NamedTuple):
-    """The result of a part, as plain values."""
+@dataclass
+class PartResult:
+    """The result of a part, as plain values.
+
+    Attributes:
+        requests: Without those for shrinking, and for the search for harm.
+        first_difference: The shortest schedule to a difference that is not allowed.
+        is_stuck: Whether a run with fixed members did not recover.
+        unfollowed: The reason if the library cannot follow the script.
+        why: The reason if the part is inconclusive.
+        error: How the adapter has broken the protocol, if it has.
+    """
 
     part: Part
-    summary: str
-    checked: int
-    figures: Counter[str]
-    is_stuck: bool
-    """Whether a run with fixed members did not recover."""
-    findings: list[Finding]
-    differences: dict[str, Difference]
-    first_difference: Finding | None
-    """The shortest schedule to a difference that is not allowed."""
-    unsupported: dict[str, str]
-    why: str
-    """The reason if the part is inconclusive."""
+    requests: int = 0
+    checked: int = 0
+    figures: Counter[str] = field(default_factory=Counter)
+    findings: list[Finding] = field(default_factory=list)
+    differences: dict[str, Difference] = field(default_factory=dict)
+    first_difference: Finding | None = None
+    unsupported: dict[str, str] = field(default_factory=dict)
+    remark: str = ""
+    is_stuck: bool = False
+    unfollowed: str = ""
+    why: str = ""
+    error: str = ""
+
+    @property
+    def summary(self) -> str:
+        findings = counted(len(self.findings), "finding") if self.findings else ""
+        words = (counted(self.requests, "request"), self.remark, findings, self.unfollowed, self.why, self.error)
+        return "; ".join(filter(None, words))
+
+
+class PartRunner:
+    """Runs a part, at most until `time.time()` reaches the deadline."""
+
+    def __init__(self, adapter: Adapter, part: Part, deadline: float | None = None) -> None:
+        self._adapter = adapter
+        self._part = part
+        self._plan = replace(part.plan, max_seconds=None if deadline is None else deadline - time.time())
+        self._is_over = self._plan.timer()
+        self._outcome = LockstepOutcome()
+        self._result = PartResult(part)
+
+    def result(self) -> PartResult:
+        result = self._result
+        outcome = self._outcome
+        try:
+            if not self._is_over():
+                self._run()
+                self._search_for_harm()
+        except InconclusiveError as error:
+            outcome.why = str(error)
+        except AdapterError as error:  # the findings so far still count
+            result.error = str(error)
+        result.why = outcome.why or ("time limit reached" if self._is_over() else "")
+        result.findings = distinct_findings(self._adapter, self._plan, outcome.rejected, self._is_over)
+        if outcome.unrecovered:
+            result.remark = f"{len(outcome.unrecovered)} of {counted(outcome.runs, 'run')} did not recover"
+            # After careless changes of the members, even a correct cluster may be stuck.
+            result.is_stuck = not self._plan.spares
+        return replace(
+            result,
+            requests=outcome.requests,
+            checked=outcome.checked,
+            figures=outcome.figures,
+            differences=outcome.differences,
+            unsupported=outcome.unsupported,
+        )
+
+    def _run(self) -> None:
+        match self._part.method:
+            case "events":
+                drive(self._adapter, self._plan, outcome=self._outcome)
+            case "scenes":
+                drive(self._adapter, self._plan, play=play_random_scenes, outcome=self._outcome)
+            case "script":
+                self._run_script()
+            case "search":
+                assert self._part.limits is not None
+                search = DirectedSearch(self._adapter, self._plan, self._part.limits, self._outcome)
+                end = "no more were predicted" if search.search(self._is_over) else "more are left"
+                self._result.remark = f"{counted(search.states, 'state')}, {end}"
+
+    def _run_script(self) -> None:
+        """Follow a script as far as the library can, then judge its events as a run."""
+        plan = self._plan
+        cluster = ScriptedCluster(self._adapter, plan.names, judged=False, options=plan.options)
+        unfollowed, failure = follow(SCRIPTS[self._part.script], cluster)
+        self._outcome.add(replay(lambda: plan.begin(self._adapter, SEED), cluster.events))
+        if not self._outcome.rejected:
+            self._result.unfollowed = unfollowed
+            if failure is not None:
+                self._outcome.why = f"the library has failed once, but not again: {failure.reason}"
+
+    def _search_for_harm(self) -> None:
+        """Continue the runs that differ, if none was rejected."""
+        outcome = self._outcome
+        if outcome.rejected or outcome.why or not outcome.schedules:
+            return
+        plan = replace(self._plan, steps=HARM_REQUESTS, runs=None)
+        search = HarmSearch(self._adapter, plan, outcome, self._is_over)
+        search.search()
+        if not differs(outcome.differences):
+            outcome.why = search.why
+        shortest = search.first_difference()
+        if shortest is not None:
+            self._result.first_difference = finding_of(shortest, "lead to the first difference")
 
 
 def run_part(adapter: Adapter, part: Part, deadline: float | None = None) -> PartResult:
-    """Run a part, at most until `time.time()` reaches the deadline. Raises AdapterError."""
-    plan = replace(part.plan, max_seconds=None if deadline is None else deadline - time.time())
-    is_over = plan.timer()
-    outcome = LockstepOutcome()
-    remark = ""
-    first_difference = None
-    try:
-        if part.method == "script" and not is_over():
-            remark = run_script(adapter, plan, part.script, outcome)
-        elif part.limits is not None:
-            search = DirectedSearch(adapter, plan, part.limits, outcome)
-            search.search(is_over)
-            remark = counted(search.states, "predicted state")
-        elif part.method == "scenes":
-            outcome = drive(adapter, plan, play=play_random_scenes)
-        elif part.method == "events":
-            outcome = drive(adapter, plan)
-            first_difference = search_for_harm(adapter, plan, outcome)
-    except InconclusiveError as error:
-        outcome.why = str(error)
-    why = outcome.why or ("time limit reached" if is_over() else "")
-    findings = distinct_findings(adapter, plan, outcome.rejected)
-    if outcome.unrecovered:
-        remark = f"{len(outcome.unrecovered)} of {counted(outcome.runs, 'run')} did not recover"
-    words = (counted(outcome.requests, "request"), remark, counted(len(findings), "finding") if findings else "", why)
-    return PartResult(
-        part=part,
-        summary="; ".join(filter(None, words)),
-        checked=outcome.checked,
-        figures=outcome.figures,
-        # After careless changes of the members, even a correct cluster may be stuck.
-        is_stuck=bool(outcome.unrecovered) and not plan.spares,
-        findings=findings,
-        differences=outcome.differences,
-        first_difference=first_difference,
-        unsupported=outcome.unsupported,
-        why=why,
-    )
-
-
-def run_script(adapter: Adapter, plan: LockstepPlan, name: str, outcome: LockstepOutcome) -> str:
-    """Follow a script as far as the library can, then judge its events as a run. Return why it ended early."""
-    cluster = ScriptedCluster(adapter, plan.names, judged=False, options=plan.options)
-    why, _ = follow(SCRIPTS[name], cluster)
-    outcome.add(replay(lambda: plan.begin(adapter, SEED), cluster.events))
-    return "" if outcome.rejected else why
-
-
-def search_for_harm(adapter: Adapter, plan: LockstepPlan, outcome: LockstepOutcome) -> Finding | None:
-    """Continue the runs that differ, if none was rejected. Return the shortest one up to a difference."""
-    if outcome.rejected or outcome.why or not outcome.schedules:
-        return None
-    search = HarmSearch(adapter, replace(plan, steps=min(plan.steps, LockstepPlan.steps), runs=None), outcome)
-    search.search(plan.timer())
-    if not differs(outcome.differences):
-        outcome.why = search.why
-    shortest = search.first_difference()
-    return None if shortest is None else finding_of(shortest, "lead to the first difference")
+    return PartRunner(adapter, part, deadline).result()

@@ -30,7 +30,7 @@ from raftproof.refinement.steps import TraceConfiguration
 STATES_FOR_A_REQUEST = 2
 """Predicted states cost no requests, but time and memory. This limits them in proportion to the requests."""
 
-SEED = 0
+MAX_STATES = 2_000_000
 
 
 class Limits(NamedTuple):
@@ -92,13 +92,15 @@ class DirectedSearch:
     def states(self) -> int:
         return len(self._seen)
 
-    def search(self, is_over: Callable[[], bool]) -> None:
-        """Raises InconclusiveError if the adapter does not respond."""
+    def search(self, is_over: Callable[[], bool]) -> bool:
+        """Return whether no predicted state is left. Raises InconclusiveError if the adapter does not respond."""
         first = self._begin()
         self._outcome.add(first)
+        if first.rejection is not None:
+            return False
         start = State(self._views.of_run(first), self._limits, History(), events=[])
         queues: dict[frozenset[str], list[tuple[int, int, State]]] = {start.causes: [(0, 0, start)]}
-        while any(queues.values()) and first.rejection is None and not self._is_exhausted() and not is_over():
+        while any(queues.values()) and not self._is_exhausted() and not is_over():
             for *_, state in [heappop(queue) for queue in queues.values() if queue]:
                 for successor in self._new_successors(state):
                     if successor.history is None:
@@ -106,12 +108,14 @@ class DirectedSearch:
                     else:
                         entry = (self._sighting(successor), self.states, successor)
                         heappush(queues.setdefault(successor.causes, []), entry)
+        return not any(queues.values())
 
     def _begin(self) -> LockstepRun:
-        return self._plan.begin(self._adapter, SEED)
+        return self._plan.begin(self._adapter, seed=0)
 
     def _is_exhausted(self) -> bool:
-        return self._outcome.requests >= self._plan.steps or self.states >= self._plan.steps * STATES_FOR_A_REQUEST
+        steps = self._plan.steps
+        return self._outcome.requests >= steps or self.states >= min(steps * STATES_FOR_A_REQUEST, MAX_STATES)
 
     def _sighting(self, state: State) -> int:
         """Count a state; return how many with the same logs and committed entries there were."""

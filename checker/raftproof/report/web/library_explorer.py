@@ -121,7 +121,7 @@ def bounds_around(schedule: SavedSchedule) -> Bounds:
         compactions=counts["compact"],
         transfers=counts["transfer"],
         quorum_timeouts=counts["check_quorum"],
-        changes=counts["change"],
+        changes=max(counts["change"], int(bool(schedule.spares))),
         learners=any(event.to == "learner" for event in schedule.events),
         **options,
     )

@@ -80,8 +80,8 @@ def test_a_search_without_time_is_incomplete() -> None:
     adapter = skipping_terms()
     plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
     outcome = drive(adapter, plan)
-    search = HarmSearch(adapter, plan, outcome)
-    search.search(is_over=lambda: True)
+    search = HarmSearch(adapter, plan, outcome, is_over=lambda: True)
+    search.search()
     assert not outcome.rejected
     assert search.why.startswith("time limit reached")
 

@@ -1,7 +1,9 @@
 """The suite as a whole: its verdicts, its distinct findings, its files and its options."""
 
 import shlex
+import sys
 from collections.abc import Mapping
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -9,9 +11,12 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.conformance import judge_lockstep_suite
+from raftproof.conformance.errors import NoResponseError
+from raftproof.conformance.lockstep import reference_adapter
+from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.api import replay_adapter
 from raftproof.conformance.lockstep.driver import LockstepPlan
-from raftproof.conformance.lockstep.protocol import Adapter
+from raftproof.conformance.lockstep.protocol import Adapter, AdapterError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.schedules import read_schedule
 from raftproof.conformance.suite.api import judge_suite_on
@@ -70,6 +75,76 @@ def test_an_adapter_that_ignores_a_request_is_not_accepted(ignored: str, figure:
     judgement = judged(adapter, 0.015)
     assert judgement.verdict == "inconclusive"
     assert figure in judgement.why
+
+
+def failing_once(do: str, failure: Any) -> Changed:
+    """Return the reference, but the first such request gets this response, or raises it."""
+    failures = [failure]
+
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        if request["do"] != do or not failures:
+            return ask(request)
+        if isinstance(failure, Exception):
+            raise failures.pop()
+        return failures.pop()
+
+    return Changed(change)
+
+
+@pytest.mark.parametrize("failure", [{"error": "boom"}, NoResponseError("boom")])
+def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
+    judgement = judged(failing_once("propose", failure), 0.001, (5,))
+    assert judgement.why.startswith("script figure-8")
+    assert "boom" in judgement.why
+
+
+def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(reference_adapter, "BATCH", 64)
+    details = judged(Changed(plain), 0.001, (5,)).details
+    assert details["not covered, because the library cannot follow them"] == "script figure-8, 5 servers"
+
+
+def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
+    def change(request: Mapping[str, Any], ask: Ask) -> Any:
+        assert request.get("to") != "learner"
+        if request["do"] == "change":
+            return {"error": "boom"}
+        return ask(request) | ({"can": []} if request["do"] == "begin" else {})
+
+    assert judged(Changed(change), 0.005).rejection.reason == "boom"
+
+
+@pytest.mark.parametrize("has_bug", [True, False])
+def test_a_finding_counts_more_than_a_size_that_cannot_begin(has_bug: bool) -> None:
+    def only_three(request: Mapping[str, Any], ask: Ask) -> Any:
+        if len(request.get("servers", "")) > 3:
+            return {"unsupported": "only 3"}
+        return {"error": "boom"} if has_bug and request["do"] == "heartbeat" else ask(request)
+
+    if has_bug:
+        assert judged(Changed(only_three), 0.002, (3, 4)).verdict == "reject"
+    else:
+        with pytest.raises(AdapterError, match=r"only 3 .*4 servers; --servers N"):
+            judged(Changed(only_three), 0.002, (3, 4))
+
+
+ENDS_AFTER_AN_ERROR = """
+import json, sys
+from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
+adapter = ReferenceAdapter()
+for request in map(json.loads, sys.stdin):
+    if request["do"] == "timeout":
+        sys.exit(print(json.dumps({"error": "boom"})))
+    print(json.dumps(adapter.ask(request)), flush=True)
+"""
+
+
+def test_an_adapter_that_ends_after_an_error_is_started_again() -> None:
+    with closing(AdapterProcess([sys.executable, "-c", ENDS_AFTER_AN_ERROR])) as adapter:
+        for _ in range(2):
+            run = LockstepPlan().begin(adapter, 0)
+            run.execute_at("timeout", "1")
+            assert run.rejection.reason == "boom"
 
 
 def test_no_time_is_no_accept() -> None:

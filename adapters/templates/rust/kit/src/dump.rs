@@ -18,9 +18,13 @@ pub(crate) fn parsed(text: &str, left_out: &[&str]) -> Value {
     items.into()
 }
 
-/// Return 128 bits, as text.
+/// Return 128 bits, as text. Panics for a struct that ends with `..`.
 pub(crate) fn hash_of(dump: &Value) -> String {
     let text = dump.to_string();
+    if let Some((before, _)) = text.split_once(r#"...":[".."]"#) {
+        let owner = before.rsplit('"').next().unwrap_or_default();
+        panic!("the Debug of {owner} hides fields: show them, or leave out the field that has it");
+    }
     let half = |seed: u8| {
         let mut hasher = DefaultHasher::new();
         (seed, &text).hash(&mut hasher);
