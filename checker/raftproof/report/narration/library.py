@@ -9,7 +9,7 @@ from raftproof.conformance.exploration.process import LibraryMessage, LibraryNod
 from raftproof.conformance.exploration.system import node_of
 from raftproof.conformance.lockstep.descriptions import describe_result
 from raftproof.conformance.trace.alone import ServerJudge
-from raftproof.model import Deliver, Property
+from raftproof.model import Deliver, Property, Send
 from raftproof.raft.process import CrashWithin
 from raftproof.refinement.actions import Refused
 from raftproof.report.labels import PlainLabels
@@ -29,6 +29,9 @@ class LibraryLabels(PlainLabels):
 
     def value(self, value: Any) -> str:
         return repr(value)
+
+    def sends(self, sends: Sequence[Send]) -> list[str]:
+        return list(dict.fromkeys(f"sends {message!r}" for _, message in sends))
 
     def changes(self, before: Any, after: Any) -> list[str]:
         return []
