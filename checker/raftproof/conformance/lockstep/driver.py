@@ -129,7 +129,7 @@ class LockstepOutcome:
     """The numbers of the runs that did not recover, from 1."""
     last: LockstepRun | None = None
     rejected: list[RejectedRun] = field(default_factory=list)
-    """The first rejected run of each kind."""
+    """The shortest rejected run of each kind."""
     why: str = ""
     """The reason if the runs ended early without a rejection."""
     differences: dict[str, Difference] = field(default_factory=dict)
@@ -158,11 +158,15 @@ class LockstepOutcome:
         self.keep_if_rejected(run, f"request {run.requests:,} of run {self.runs}")
 
     def keep_if_rejected(self, run: LockstepRun, place: str) -> None:
+        """Keep the shortest runs: they shrink fastest, and have the fewest differences that are not their cause."""
         if run.rejection is None:
             return
-        alike = [known for known, _ in self.rejected if known.rejection and known.rejection.rule == run.rejection.rule]
-        if len(alike) < MAX_REJECTED and all(known.kind != run.kind for known in alike):
-            self.rejected.append(RejectedRun(run, place))
+        kept: list[RejectedRun] = []
+        for each in sorted([*self.rejected, RejectedRun(run, place)], key=lambda each: len(each.run.events)):
+            alike = [other.run.kind for other in kept if other.run.kind.rule == each.run.kind.rule]
+            if len(alike) < MAX_REJECTED and each.run.kind not in alike:
+                kept.append(each)
+        self.rejected = kept
 
 
 def add_difference(differences: dict[str, Difference], found: Difference, run: str) -> None:

@@ -1,7 +1,7 @@
 """Findings: short schedules that break a rule. One bug shows in many runs, so findings of one kind are merged."""
 
 import shlex
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -9,7 +9,7 @@ from typing import Any
 
 from raftproof.conformance.lockstep.driver import LockstepPlan, RejectedRun
 from raftproof.conformance.lockstep.protocol import Adapter
-from raftproof.conformance.lockstep.run import LockstepRun
+from raftproof.conformance.lockstep.run import Kind, LockstepRun
 from raftproof.conformance.lockstep.schedules import SavedSchedule, ScheduleShrinker, schedule_of, write_schedule
 from raftproof.judgement import Judgement, Rejection
 from raftproof.wording import counted
@@ -23,15 +23,11 @@ SHOWN_LAST = 30
 class Finding:
     """A schedule that ends with a rejection, as plain values.
 
-    Attributes:
-        causes: The unsafe conditions that are false in it.
-        kind: See `LockstepRun.kind`.
-        details: The lines of the report about it.
+    `details` are the lines of the report about it.
     """
 
     rejection: Rejection
-    causes: tuple[str, ...]
-    kind: Hashable
+    kind: Kind
     schedule: SavedSchedule
     details: dict[str, str]
 
@@ -43,7 +39,7 @@ class Finding:
 def finding_of(run: LockstepRun, effect: str) -> Finding:
     """Return the finding of a rejected run. `effect` continues "N requests that"."""
     assert run.rejection is not None
-    return Finding(run.rejection, run.causes, run.kind, schedule_of(run), schedule_in_words(run, effect))
+    return Finding(run.rejection, run.kind, schedule_of(run), schedule_in_words(run, effect))
 
 
 def shrunk_finding(adapter: Adapter, plan: LockstepPlan, rejected: RejectedRun, is_over: Callable[[], bool]) -> Finding:
@@ -69,7 +65,7 @@ def distinct_findings(
 
 def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
     """Return one finding of each kind, the shortest first."""
-    shortest: dict[Hashable, Finding] = {}
+    shortest: dict[Kind, Finding] = {}
     for finding in sorted(findings, key=lambda finding: len(finding.schedule.events)):
         shortest.setdefault(finding.kind, finding)
     return list(shortest.values())
@@ -80,7 +76,7 @@ def findings_in_words(findings: Sequence[Finding], command: str, save: Path | No
     if not findings:
         return {}
     first, *others = findings
-    details: dict[str, Any] = {"cause": ", ".join(first.causes)} if first.causes and others else {}
+    details: dict[str, Any] = {"cause": ", ".join(first.kind.causes)} if first.kind.causes and others else {}
     details |= first.details
     for number, finding in enumerate(others, 2):
         details[f"finding {number} of {len(findings)}"] = summary(finding)
@@ -108,7 +104,7 @@ def saved_files(judgement: Judgement, save: Path) -> list[Path]:
 def summary(finding: Finding) -> tuple[str, ...]:
     found = finding.rejection
     lines = (found.event, f"breaks {found.rule}: {found.reason}", f"found by {found.where}")
-    return (*lines, f"cause: {', '.join(finding.causes)}") if finding.causes else lines
+    return (*lines, f"cause: {', '.join(finding.kind.causes)}") if finding.kind.causes else lines
 
 
 def schedule_in_words(run: LockstepRun, effect: str) -> dict[str, str]:

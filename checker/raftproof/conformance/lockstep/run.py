@@ -1,7 +1,7 @@
 """One run of an adapter: it begins with empty disks, and every step is judged."""
 
 import re
-from collections.abc import Collection, Hashable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple, get_args
 
 from msgspec.structs import replace
@@ -59,6 +59,16 @@ class Executed(NamedTuple):
 
     def __str__(self) -> str:
         return describe_event(self.event, self.sent) + "".join(f" -> {describe_result(step)}" for step in self.steps)
+
+
+class Kind(NamedTuple):
+    """Equal for rejected runs that seem to show the same bug."""
+
+    rule: str
+    causes: tuple[str, ...]
+    """The unsafe conditions that were false."""
+    reason: str
+    """Without its numbers; only if the rule alone says too little, as for a panic."""
 
 
 class LockstepRun:
@@ -139,12 +149,11 @@ class LockstepRun:
         return tuple(sorted(name for name, found in self.validator.differences.items() if found.is_unsafe))
 
     @property
-    def kind(self) -> Hashable:
-        """Equal for rejected runs that seem to show the same bug: the rule, its causes, and the text of a panic."""
+    def kind(self) -> Kind:
         assert self.rejection is not None
         rule = self.rejection.rule
         is_explained = rule in properties.CATALOGUE and rule != properties.NO_PANIC.name
-        return rule, self.causes, "" if is_explained else re.sub(r"\d+", "", self.rejection.reason)
+        return Kind(rule, self.causes, "" if is_explained else re.sub(r"\d+", "", self.rejection.reason))
 
     @property
     def leaders(self) -> list[str]:

@@ -196,7 +196,7 @@ def with_results(
     if failed and not findings:
         raise AdapterError(f"{failed.error} (in {failed.part}; --servers N tests only one size)")
     first_differences = [result.first_difference for result in results if result.first_difference]
-    first_differences.sort(key=lambda finding: not finding.causes)  # unsafe ones first
+    first_differences.sort(key=lambda finding: not finding.kind.causes)  # unsafe ones first
     details: dict[str, Any] = findings_in_words(findings or first_differences[:1], command, save)
     details["parts"] = tuple(f"{result.part}: {result.summary}" for result in results)
     lacking = [name for name in WANTED if name not in can]
