@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +17,10 @@ import (
 	"raftproof/kit"
 )
 
-const electionTicks = 5
+const (
+	electionTicks = 5
+	unconfirmed   = math.MaxUint64
+)
 
 // The most bytes of entries in a message, which has at least one. The core has no option for it.
 //
@@ -30,7 +34,7 @@ type server struct {
 	peer    *raft.Peer
 	machine []kit.Entry // the state machine is the list of its entries, and so is a snapshot
 	members pb.Membership
-	reads   map[uint64]uint64 // confirmed, and waiting until this index is applied
+	reads   map[uint64]uint64 // each waits until this index is applied
 }
 
 func newServer(host *kit.Host[pb.Message]) kit.Server[pb.Message] {
@@ -122,6 +126,7 @@ func (s *server) Propose(value string) {
 func (s *server) Read(name string) {
 	number, err := strconv.ParseUint(strings.TrimPrefix(name, "r"), 10, 64)
 	must(err)
+	s.reads[number] = unconfirmed
 	s.peer.ReadIndex(pb.SystemCtx{Low: number})
 	s.work()
 }
@@ -187,7 +192,10 @@ func (s *server) work() {
 		s.disk.save(update)
 		messages = append(messages, update.Messages...)
 		for _, read := range update.ReadyToReads {
-			s.reads[read.SystemCtx.Low] = read.Index
+			// A leader that confirms several reads at once names the last one in all its responses.
+			if _, isOwn := s.reads[read.SystemCtx.Low]; isOwn {
+				s.reads[read.SystemCtx.Low] = read.Index
+			}
 		}
 		s.peer.Commit(update)
 		s.apply(update)
