@@ -64,11 +64,16 @@ def distinct_findings(
 
 
 def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
-    """Return one finding of each kind, the shortest first."""
+    """Return one finding of each kind, the shortest first. Leave out those that only add causes to another."""
     shortest: dict[Kind, Finding] = {}
     for finding in sorted(findings, key=lambda finding: len(finding.schedule.events)):
         shortest.setdefault(finding.kind, finding)
-    return list(shortest.values())
+    return [finding for kind, finding in shortest.items() if not any(adds_causes(kind, other) for other in shortest)]
+
+
+def adds_causes(kind: Kind, other: Kind) -> bool:
+    is_alike = (kind.rule, kind.reason) == (other.rule, other.reason)
+    return is_alike and bool(other.causes) and set(other.causes) < set(kind.causes)
 
 
 def findings_in_words(findings: Sequence[Finding], command: str, save: Path | None) -> dict[str, Any]:
