@@ -210,7 +210,7 @@ class PartRunner:
                 self._result.remark = f"{counted(search.states, 'state')}, {end}"
 
     def _run_script(self) -> None:
-        """Follow a script as far as the library can, then judge its events as a run."""
+        """Follow a script until the library cannot, then judge its events as a run."""
         plan = self._plan
         cluster = ScriptedCluster(self._adapter, plan.names, judged=False, options=plan.options)
         unfollowed, failure = follow(SCRIPTS[self._part.script], cluster)

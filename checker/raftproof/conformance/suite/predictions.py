@@ -1,4 +1,4 @@
-"""What the search knows of a cluster, and how it predicts the result of a scene without playing it.
+"""The views of a cluster, from which the search predicts the result of a scene without playing it.
 
 A scene concerns only its group. So its result is remembered for the *views* of these servers, and used again in every
 state in which some group has the same views, under any names. A view leaves out much of a library's state, so a
@@ -18,7 +18,7 @@ from raftproof.refinement.steps import TraceConfiguration
 
 
 class View(NamedTuple):
-    """What the search sees of a server."""
+    """The part of a server that the search sees."""
 
     term: int = 0
     has_voted: bool = False

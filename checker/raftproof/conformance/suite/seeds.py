@@ -36,7 +36,7 @@ def judge_seeds(
 ) -> Judgement:
     """Judge one seed after another, up to the first rejection. Return the first of the worst judgements.
 
-    Its schedules are written to `save` and the files beside it.
+    Its schedules are written to `save` and numbered files.
     """
     results = []
     for result in tasks.map(partial(judge_seed, judge), seeds):
