@@ -153,7 +153,7 @@ def judge_suite_on(
 
 
 def too_little(results: Sequence[PartResult], first: LockstepRun, plan: LockstepPlan) -> str:
-    """Return what the reference achieves in a few random runs, but the library never does; "" if there is nothing."""
+    """Return a run that is stuck, or a figure that only the reference achieves; "" if there is none."""
     total = LockstepOutcome(last=first)
     for result in results:
         if result.is_stuck:

@@ -1,4 +1,4 @@
-"""A *scene* is what the author of a test writes in one line: a server is elected within a group, a leader replicates
+"""A *scene* is one line of a test that is written by hand: a server is elected within a group, a leader replicates
 within a group, or a server gets a request. All messages that leave the group are lost.
 
 Figure 8 of the Raft paper has about 30 events in an exact order, which random events rarely hit. But it has only six
