@@ -18,7 +18,8 @@ def test_the_catalogue_has_exactly_the_checked_properties() -> None:
     proved = {each.name for each in (*RAFT.safety, *RAFT.steps)}
     explored = {each.name for each in MODEL_CHECKED}
     source = inspect.getsource(trace_properties) + inspect.getsource(run)
-    judged = {getattr(properties, constant).name for constant in re.findall(r"\bproperties\.([A-Z_]+)\b", source)}
+    constants = set(re.findall(r"\bproperties\.([A-Z_]+)\b", source)) - {"CATALOGUE"}
+    judged = {getattr(properties, constant).name for constant in constants}
     assert proved | explored | judged | set(INVARIANTS) == set(properties.CATALOGUE)
 
 
