@@ -32,8 +32,10 @@ def test_nothing_is_found(tmp_path: Path) -> None:
 
 @pytest.mark.thorough
 def test_a_mutant_is_caught(tmp_path: Path) -> None:
-    options = ["--seconds", "4", "--seed", "1", "--mutant", "repeats-under-new-number", "--keep", str(tmp_path)]
-    assert main(["torture", *options]) == 1
+    """A read must overtake a write. With real processes, that depends on their speed, so there are several runs."""
+    options = ["--seconds", "4", "--mutant", "confirms-reads-at-once"]
+    codes = (main(["torture", *options, "--seed", str(seed), "--keep", f"{tmp_path}/{seed}"]) for seed in range(1, 11))
+    assert 1 in codes
 
 
 def test_a_seed_repeats_the_schedule() -> None:
