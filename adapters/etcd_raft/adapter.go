@@ -27,8 +27,27 @@ func library(chosen settings, injected fault, moreLeftOut []string) kit.Library[
 	}
 	return kit.Library[pb.Message]{
 		Name: nameOf(chosen), Can: can, LeftOut: slices.Concat(leftOut, moreLeftOut),
-		New: func(host *kit.Host[pb.Message]) kit.Server[pb.Message] { return newAdapter(host, chosen, injected) },
+		Essence: map[string]func(reflect.Value) any{"Inflights": usedInflights},
+		New:     func(host *kit.Host[pb.Message]) kit.Server[pb.Message] { return newAdapter(host, chosen, injected) },
 	}
+}
+
+// inflights is the content of a tracker.Inflights. Its limits never change.
+type inflights struct {
+	bytes             uint64
+	indexes, payloads []uint64
+}
+
+// usedInflights leaves out the free slots of the ring buffer, whose old values would multiply the states.
+func usedInflights(ring reflect.Value) any {
+	number := func(name string) int { return int(ring.FieldByName(name).Int()) }
+	used := inflights{bytes: ring.FieldByName("bytes").Uint()}
+	for i := range number("count") {
+		slot := ring.FieldByName("buffer").Index((number("start") + i) % number("size"))
+		used.indexes = append(used.indexes, slot.FieldByName("index").Uint())
+		used.payloads = append(used.payloads, slot.FieldByName("bytes").Uint())
+	}
+	return used
 }
 
 // nameOf names the library, its version and the options that are set.

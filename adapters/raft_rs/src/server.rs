@@ -7,7 +7,9 @@ use kit::{Body, Entry, Host, Id, Server, Setup, State};
 use protobuf::Message as _;
 use raft::eraftpb::{self as pb, ConfChange, ConfChangeType, EntryType, Message, MessageType};
 use raft::storage::MemStorage;
-use raft::{Config, GetEntriesContext, ProgressState, RawNode, SnapshotStatus, StateRole, Storage};
+use raft::{
+    Config, GetEntriesContext, Inflights, Progress, ProgressState, RawNode, SnapshotStatus, StateRole, Storage,
+};
 use slog::{o, Discard, Logger};
 
 use crate::words;
@@ -53,11 +55,28 @@ impl fmt::Debug for Adapter {
             out.field("pending_request_snapshot", &raft.pending_request_snapshot).field("read_only", &raft.read_only);
             out.field("committed", &log.committed).field("persisted", &log.persisted).field("applied", &log.applied);
             out.field("offset", &log.unstable.offset).field("heartbeat_elapsed", &raft.heartbeat_elapsed());
-            out.field("progress", &BTreeMap::from_iter(raft.prs().iter())).field("votes", raft.prs().votes());
+            let progress = raft.prs().iter().map(|(id, progress)| (id, essence(progress)));
+            out.field("progress", &BTreeMap::from_iter(progress)).field("votes", raft.prs().votes());
             out.field("conf", raft.prs().conf());
         }
         out.finish()
     }
+}
+
+/// Return a progress without its ring buffer, whose free slots would multiply the states, and the indexes in flight.
+fn essence(progress: &Progress) -> (Progress, Vec<u64>) {
+    let mut rest = progress.clone();
+    let mut ring = std::mem::replace(&mut rest.ins, Inflights::new(0));
+    let mut indexes = Vec::new();
+    for index in 0.. {
+        let before = ring.count();
+        if before == 0 {
+            break;
+        }
+        ring.free_to(index); // the buffer is private
+        indexes.extend(std::iter::repeat(index).take(before - ring.count()));
+    }
+    (rest, indexes)
 }
 
 impl Adapter {

@@ -1,10 +1,16 @@
-"""The programs that record traces."""
+"""The programs that record traces, and the reproductions of bugs."""
 
 from pathlib import Path
 
 import pytest
 
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
+
+
+@pytest.fixture
+def reproduction(request: pytest.FixtureRequest) -> Reproduction:
+    return Reproduction(request)
 
 
 @pytest.fixture(scope="session")

@@ -3,8 +3,9 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
 )
@@ -21,8 +22,11 @@ def test_an_injected_fault_is_rejected() -> None:
 
 
 @pytest.mark.parametrize("knows_promotion", [True, False])
-def test_a_majority_elects_no_leader_if_an_observer_missed_its_promotion(knows_promotion: bool) -> None:
-    with scripted(adapter("dragonboat", "-observers"), spares="4", judged=False) as cluster:
+def test_a_majority_elects_no_leader_if_an_observer_missed_its_promotion(
+    reproduction: Reproduction, knows_promotion: bool
+) -> None:
+    """Three of the four voters can reach each other, but 60 elections give no leader."""
+    with reproduction("dragonboat", "-observers", spares="4", is_kept=not knows_promotion) as cluster:
         ask_among(cluster, "123", "timeout")
         ask_among(cluster, "1234", "change", member="4", to="learner")
         ask_among(cluster, "1234", "heartbeat")

@@ -14,7 +14,6 @@ LOCKSTEP = [name for name in library_names() if describe(name).mode == "lockstep
 NO_OP_TRAVELS_ALONG = "acknowledges no old entry unless it also gets one of the new term"
 
 FIGURE_8 = {
-    "dragonboat": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "gaggle": ("reject", "State Machine Safety"),
     "jgroups_raft": ("inconclusive", "is not elected"),
     "liferaft": ("reject", "Leader Completeness"),

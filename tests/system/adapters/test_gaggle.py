@@ -4,8 +4,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.conformance import ScriptedCluster, judge_lockstep, scripted
+from raftproof.conformance import ScriptedCluster, judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     is_deterministic,
     is_one_write_accepted,
@@ -48,16 +49,18 @@ def diverge(cluster: ScriptedCluster, stale: str) -> None:
     cluster.elect("3", "3145")
 
 
-def test_a_heartbeat_commits_a_stale_entry(command: Sequence[str]) -> None:
-    with scripted(command, "12345", judged=False) as cluster:
+def test_a_heartbeat_commits_a_stale_entry(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 commit different entries at index 1."""
+    with reproduction("gaggle", servers="12345") as cluster:
         diverge(cluster, "a")
         cluster.pass_on("3", "1")
         assert (cluster.committed("1"), cluster.committed("3")) == (["a"], ["b"])
 
 
 @pytest.mark.parametrize("stale", ["a", "ax"], ids=["conflict in the first entry", "two conflicts"])
-def test_a_conflicting_entry_is_kept(command: Sequence[str], stale: str) -> None:
-    with scripted(command, "12345", judged=False) as cluster:
+def test_a_conflicting_entry_is_kept(reproduction: Reproduction, stale: str) -> None:
+    """Server 1 appends behind an entry that the leader lacks, and commits that entry."""
+    with reproduction("gaggle", servers="12345", is_kept=stale == "a") as cluster:
         diverge(cluster, stale)
         cluster.replicate("3", "3")  # no empty heartbeat reaches 1
         cluster.ask("propose", "3", value="c")
@@ -68,8 +71,9 @@ def test_a_conflicting_entry_is_kept(command: Sequence[str], stale: str) -> None
         assert (cluster.committed("1"), cluster.committed("3")) == (["a"], ["b"])
 
 
-def test_two_of_three_servers_cannot_commit_or_elect(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_two_of_three_servers_cannot_commit_or_elect(reproduction: Reproduction) -> None:
+    """An entry on two servers is not committed, and two votes elect nobody."""
+    with reproduction("gaggle") as cluster:
         cluster.elect("1", "123")
         cluster.replicate("1", "12", "a")
         assert (cluster.values("2"), cluster.committed("1")) == (["a"], [])
@@ -78,8 +82,9 @@ def test_two_of_three_servers_cannot_commit_or_elect(command: Sequence[str]) -> 
         assert (cluster.states["2"].role, cluster.states["2"].votes) == ("candidate", {"1", "2"})
 
 
-def test_a_leader_ignores_servers_that_did_not_vote_for_it(command: Sequence[str]) -> None:
-    with scripted(command, "12345", judged=False) as cluster:
+def test_a_leader_ignores_servers_that_did_not_vote_for_it(reproduction: Reproduction) -> None:
+    """Server 5 can reach the leader, but never gets an entry."""
+    with reproduction("gaggle", servers="12345") as cluster:
         cluster.elect("1", "1234")
         cluster.take("1", "5")
         cluster.replicate("1", "12345", "a")

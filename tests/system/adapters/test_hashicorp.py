@@ -7,8 +7,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from adapters.catalogue import ADAPTERS
 from raftproof.conformance import judge_trace
 from raftproof.refinement.steps import TraceHeader, TraceStep
+from tests.support.toolchains import go_program
 
 MAX_WAIT_S = 60
 """Seconds for a recording of a few."""
@@ -68,3 +70,14 @@ def test_a_vote_that_is_half_written_is_found(hashicorp_raft: Path, tmp_path: Pa
             assert "it keeps its vote for" in judgement.rejection.reason
             return
     pytest.fail("no recording shows it")
+
+
+def test_the_wrong_vote_without_raftproof() -> None:
+    program = go_program(ADAPTERS / "hashicorp_raft", "hashicorp_half_written_vote", "./half_written_vote")
+
+    def answers(*options: str) -> list[str]:
+        output = subprocess.run([program, *options], capture_output=True, text=True, check=True).stdout
+        return [line.split()[-1] for line in output.splitlines()]
+
+    assert answers() == ["true", "true", "true"]
+    assert answers("-whole-vote") == ["true", "true", "false"]

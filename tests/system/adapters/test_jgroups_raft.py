@@ -9,10 +9,11 @@ from contextlib import closing
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import ScriptedCluster, scripted
+from raftproof.conformance import ScriptedCluster
 from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.conformance.lockstep.driver import LockstepPlan, drive
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     applied,
 )
@@ -38,8 +39,8 @@ def test_a_fault_is_found() -> None:
 
 
 @pytest.fixture
-def cluster() -> Iterator[ScriptedCluster]:
-    with scripted(adapter("jgroups_raft", "--compact"), "123", judged=False) as started:
+def cluster(reproduction: Reproduction) -> Iterator[ScriptedCluster]:
+    with reproduction("jgroups_raft", "--compact") as started:
         yield started
 
 
@@ -59,6 +60,7 @@ def regroup(cluster: ScriptedCluster, group: str) -> str:
 
 
 def test_an_entry_of_an_old_term_is_committed_and_lost(cluster: ScriptedCluster) -> None:
+    """Server 1 applies a, and server 2 applies b in its place."""
     cluster.ask("propose", regroup(cluster, "12"), value="a")
     cluster.ask("propose", regroup(cluster, "23"), value="b")
     cluster.replicate(regroup(cluster, "31"), "13")
@@ -67,6 +69,7 @@ def test_an_entry_of_an_old_term_is_committed_and_lost(cluster: ScriptedCluster)
 
 
 def test_a_follower_acknowledges_an_entry_that_it_never_received(cluster: ScriptedCluster) -> None:
+    """Server 1 applies a, b and d, but server 2 applies a and c."""
     cluster.replicate(regroup(cluster, "123"), "123", "a")
     cluster.ask("propose", "1", value="b")
     assert regroup(cluster, "23") == "2"
@@ -81,6 +84,7 @@ def test_a_follower_acknowledges_an_entry_that_it_never_received(cluster: Script
 
 
 def test_an_old_entry_lowers_the_term_on_disk(cluster: ScriptedCluster) -> None:
+    """Server 3 restarts in term 1 after term 2, and then leads term 2, which server 2 has led."""
     cluster.replicate(regroup(cluster, "12"), "12", "a")
     cluster.replicate(regroup(cluster, "23"), "23")
     assert (cluster.states["2"].role, cluster.states["2"].term, cluster.states["3"].term) == ("leader", 2, 2)
@@ -90,6 +94,7 @@ def test_an_old_entry_lowers_the_term_on_disk(cluster: ScriptedCluster) -> None:
 
 
 def test_a_restart_after_an_installed_snapshot_loses_the_log(cluster: ScriptedCluster) -> None:
+    """Server 3 applies d and restarts. Then it helps to elect server 2, which lacks d."""
     cluster.replicate(regroup(cluster, "12"), "12", "a", "b", "c")
     cluster.replicate(regroup(cluster, "13"), "13", "d")
     assert applied(cluster, "3") == ["a", "b", "c", "d"]
@@ -100,6 +105,7 @@ def test_a_restart_after_an_installed_snapshot_loses_the_log(cluster: ScriptedCl
 
 
 def test_a_vote_of_an_old_term_makes_a_second_leader(cluster: ScriptedCluster) -> None:
+    """Servers 1 and 2 both lead term 2."""
     install_view(cluster, "123")
     cluster.deliver(cluster.waiting[0])
     late_vote = cluster.waiting.pop()
@@ -111,6 +117,7 @@ def test_a_vote_of_an_old_term_makes_a_second_leader(cluster: ScriptedCluster) -
 
 
 def test_a_resend_after_compaction_deletes_a_committed_entry(cluster: ScriptedCluster) -> None:
+    """Server 1 applies d, and server 2 applies e in its place."""
     assert regroup(cluster, "123") == "1"
     for value in "abcd":
         cluster.ask("propose", "1", value=value)

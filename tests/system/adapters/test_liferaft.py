@@ -4,8 +4,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     is_deterministic,
     is_one_write_accepted,
@@ -32,8 +33,9 @@ def test_it_is_rejected(command: Sequence[str]) -> None:
     assert judgement.rejection.rule == "Leader Completeness"
 
 
-def test_a_candidate_without_a_committed_entry_is_elected(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_a_candidate_without_a_committed_entry_is_elected(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 commit different entries at index 1."""
+    with reproduction("liferaft") as cluster:
         cluster.elect("1", "123")
         cluster.replicate("1", "12", "a")
         cluster.elect("3", "32")
@@ -41,8 +43,9 @@ def test_a_candidate_without_a_committed_entry_is_elected(command: Sequence[str]
         assert (cluster.committed("1"), cluster.committed("3")) == (["a"], ["b"])
 
 
-def test_the_term_of_the_previous_entry_is_ignored(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_the_term_of_the_previous_entry_is_ignored(reproduction: Reproduction) -> None:
+    """Servers 1 and 2 commit different entries at index 1."""
+    with reproduction("liferaft") as cluster:
         cluster.elect("1", "12")
         cluster.replicate("1", "1", "a")
         cluster.elect("2", "23")
@@ -51,8 +54,9 @@ def test_the_term_of_the_previous_entry_is_ignored(command: Sequence[str]) -> No
         assert (cluster.committed("1"), cluster.committed("2")) == (["a"], ["b"])
 
 
-def test_a_conflict_in_the_first_entry_does_not_truncate(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_a_conflict_in_the_first_entry_does_not_truncate(reproduction: Reproduction) -> None:
+    """Server 1 has an entry of term 1 behind one of term 2."""
+    with reproduction("liferaft") as cluster:
         cluster.elect("1", "12")
         cluster.replicate("1", "1", "a")
         cluster.replicate("1", "1", "b")
@@ -62,8 +66,9 @@ def test_a_conflict_in_the_first_entry_does_not_truncate(command: Sequence[str])
         assert [(entry.term, entry.data) for entry in cluster.logs["1"]] == [(2, "c"), (1, "b")]
 
 
-def test_an_entry_that_is_sent_twice_is_deleted(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_an_entry_that_is_sent_twice_is_deleted(reproduction: Reproduction) -> None:
+    """Server 1 has committed b, and no other server has it."""
+    with reproduction("liferaft") as cluster:
         cluster.elect("1", "12")
         cluster.replicate("1", "12", "a")
         cluster.replicate("1", "1", "b")

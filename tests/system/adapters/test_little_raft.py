@@ -1,8 +1,9 @@
 """little_raft, judged: docs/findings/little-raft.md."""
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import ask_among, deliver_oldest
 
 
@@ -17,8 +18,9 @@ def test_a_single_server_is_rejected_only_with_an_injected_fault() -> None:
     assert judge_lockstep(with_fault("lower-commit", adapter("little_raft")), 1, 100, seed=1).verdict == "reject"
 
 
-def test_a_vote_of_an_older_term_elects_a_second_leader() -> None:
-    with scripted(adapter("little_raft"), judged=False) as cluster:
+def test_a_vote_of_an_older_term_elects_a_second_leader(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 both lead term 2, and commit different entries."""
+    with reproduction("little_raft") as cluster:
         cluster.ask("timeout", "1")
         cluster.ask("timeout", "1")
         deliver_oldest(cluster, "1", "3")
@@ -30,15 +32,17 @@ def test_a_vote_of_an_older_term_elects_a_second_leader() -> None:
         assert (cluster.committed("1"), cluster.committed("3")) == (["no-op", "x"], ["no-op", "y"])
 
 
-def test_half_of_the_servers_elect_a_leader() -> None:
-    with scripted(adapter("little_raft"), "1234", judged=False) as cluster:
+def test_half_of_the_servers_elect_a_leader(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 both lead term 1."""
+    with reproduction("little_raft", servers="1234") as cluster:
         ask_among(cluster, "12", "timeout")
         ask_among(cluster, "34", "timeout")
         assert cluster.leaders() == {"1": 1, "3": 1}
 
 
-def test_an_old_leader_overwrites_committed_entries() -> None:
-    with scripted(adapter("little_raft"), "12345", judged=False) as cluster:
+def test_an_old_leader_overwrites_committed_entries(reproduction: Reproduction) -> None:
+    """Server 2 commits x, and then has y in its place."""
+    with reproduction("little_raft", servers="12345") as cluster:
         ask_among(cluster, "12345", "timeout")
         ask_among(cluster, "345", "timeout")
         ask_among(cluster, "324", "propose", value="x")

@@ -3,8 +3,9 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, judge_lockstep_suite, scripted
+from raftproof.conformance import judge_lockstep, judge_lockstep_suite
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 
 
 @pytest.mark.parametrize("servers", [3, 5])
@@ -31,8 +32,9 @@ def test_a_fault_is_found() -> None:
     assert judgement.verdict == "reject", str(judgement)
 
 
-def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:
-    with scripted(adapter("microraft"), "1234", judged=False) as cluster:
+def test_a_pending_removal_from_four_voters_loses_a_committed_entry(reproduction: Reproduction) -> None:
+    """Servers 2 and 4 apply a, but servers 1 and 3 apply b."""
+    with reproduction("microraft", servers="1234") as cluster:
         cluster.elect("1", "1234")
         cluster.replicate("1", "1234")
         cluster.ask("change", "1", member="4", to="removed")
@@ -45,8 +47,9 @@ def test_a_pending_removal_from_four_voters_loses_a_committed_entry() -> None:
         assert applied == {"1": "b", "2": "a", "3": "b", "4": "a"}
 
 
-def test_a_removed_candidate_counts_its_own_vote() -> None:
-    with scripted(adapter("microraft"), "1234", judged=False) as cluster:
+def test_a_removed_candidate_counts_its_own_vote(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 lead the same term."""
+    with reproduction("microraft", servers="1234") as cluster:
         cluster.elect("1", "1234")
         cluster.replicate("1", "1234")
         cluster.ask("change", "1", member="1", to="removed")
@@ -60,8 +63,9 @@ def test_a_removed_candidate_counts_its_own_vote() -> None:
         assert cluster.states["1"].term == cluster.states["3"].term
 
 
-def test_two_voters_have_no_leader_after_an_interrupted_removal() -> None:
-    with scripted(adapter("microraft"), "123", judged=False) as cluster:
+def test_two_voters_have_no_leader_after_an_interrupted_removal(reproduction: Reproduction) -> None:
+    """Forty timeouts of the servers 1 and 2 start no election. Only after a restart is 2 elected."""
+    with reproduction("microraft") as cluster:
         cluster.elect("1", "123")
         cluster.replicate("1", "123")
         cluster.ask("timeout", "3")

@@ -4,9 +4,10 @@ import pytest
 from msgspec.structs import replace
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from raftproof.refinement.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
     deliver_oldest,
@@ -31,8 +32,9 @@ def test_an_injected_fault_is_rejected() -> None:
     assert judge_lockstep(with_fault("forget-term", adapter("noraft")), seed=1).verdict == "reject"
 
 
-def test_a_second_vote_in_a_term_goes_to_the_elected_leader() -> None:
-    with scripted(adapter("noraft", "--all-votes"), judged=False) as cluster:
+def test_a_second_vote_in_a_term_goes_to_the_elected_leader(reproduction: Reproduction) -> None:
+    """Server 3 votes for itself and for server 1 in term 1. No harm is known."""
+    with reproduction("noraft", "--all-votes") as cluster:
         ask_among(cluster, "3", "timeout")
         cluster.ask("timeout", "1")
         delayed = next(message for message in cluster.waiting if message.to == "3")
@@ -44,8 +46,9 @@ def test_a_second_vote_in_a_term_goes_to_the_elected_leader() -> None:
         assert cluster.leaders() == {"1": 1}
 
 
-def test_truncated_entries_return_after_a_restart() -> None:
-    with scripted(adapter("noraft"), judged=False) as cluster:
+def test_truncated_entries_return_after_a_restart(reproduction: Reproduction) -> None:
+    """Server 1 drops an entry, and has it again after a restart. No harm is known."""
+    with reproduction("noraft") as cluster:
         cluster.ask("timeout", "1")
         deliver_oldest(cluster, "1", "2")
         deliver_oldest(cluster, "2", "1")

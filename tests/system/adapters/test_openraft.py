@@ -3,8 +3,9 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
     deliver_oldest,
@@ -23,16 +24,18 @@ def test_an_injected_fault_is_rejected() -> None:
     assert judge_lockstep(with_fault("forget-term", adapter("openraft")), seed=1).verdict == "reject"
 
 
-def test_a_leader_can_continue_its_term_after_a_restart() -> None:
-    with scripted(adapter("openraft", "--restore-leader"), judged=False) as cluster:
+def test_a_leader_can_continue_its_term_after_a_restart(reproduction: Reproduction) -> None:
+    """Server 1 leads again without an election. No harm is known."""
+    with reproduction("openraft", "--restore-leader") as cluster:
         ask_among(cluster, "123", "timeout")
         cluster.ask("crash", "1")
         cluster.ask("restart", "1")
         assert cluster.leaders() == {"1": 1}
 
 
-def test_a_heartbeat_commits_entries_after_its_previous_index() -> None:
-    with scripted(adapter("openraft"), judged=False) as cluster:
+def test_a_heartbeat_commits_entries_after_its_previous_index(reproduction: Reproduction) -> None:
+    """Server 3 commits an entry that the heartbeat does not cover. No harm is known."""
+    with reproduction("openraft") as cluster:
         cluster.ask("timeout", "1")
         for sender, to in ["12", "21", "13", "13"]:
             deliver_oldest(cluster, sender, to)

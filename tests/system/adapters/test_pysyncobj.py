@@ -12,6 +12,7 @@ from raftproof.cli.main import main
 from raftproof.conformance import ScriptedCluster, judge_lockstep, scripted
 from raftproof.conformance.errors import InconclusiveError
 from tests.support.toolchains import adapter, building
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     run_randomly,
 )
@@ -155,13 +156,18 @@ def lead_elsewhere(cluster: ScriptedCluster) -> None:
     assert cluster.states["2"].commit == 3
 
 
-def test_the_newest_version_counts_answers_of_older_terms() -> None:
-    """The leader counts an old acknowledgement, and two servers commit different entries at the same index."""
+def test_the_judge_notices_the_late_answer() -> None:
     with scripted(command(NEW), "12345", strict=True) as cluster:
         late_answer(cluster)
         assert cluster.rejection is not None
         assert cluster.rejection.rule == "HandleAcknowledgement"
         assert "match index 1 of 2, which has acknowledged 0" in cluster.rejection.reason
+
+
+def test_answers_of_older_terms_are_counted(reproduction: Reproduction) -> None:
+    """Servers 1 and 2 commit different entries at index 2."""
+    with reproduction("pysyncobj", servers="12345") as cluster:
+        late_answer(cluster)
         assert cluster.states["1"].commit == 2
         lead_elsewhere(cluster)
         assert cluster.states["1"].commit == 2

@@ -4,8 +4,9 @@ from collections.abc import Sequence
 
 import pytest
 
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     is_deterministic,
     is_one_write_accepted,
@@ -32,8 +33,9 @@ def test_it_is_rejected(command: Sequence[str]) -> None:
     assert judgement.rejection.rule == "One Vote a Term"
 
 
-def test_a_restart_erases_the_vote(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_a_restart_erases_the_vote(reproduction: Reproduction) -> None:
+    """Server 2 votes twice, so that servers 1 and 3 both lead term 1."""
+    with reproduction("raftos") as cluster:
         cluster.elect("1", "12")
         cluster.ask("crash", "2")
         cluster.ask("restart", "2")
@@ -41,8 +43,9 @@ def test_a_restart_erases_the_vote(command: Sequence[str]) -> None:
         assert cluster.leaders() == {"1": 1, "3": 1}
 
 
-def test_a_late_heartbeat_erases_committed_entries(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_a_late_heartbeat_erases_committed_entries(reproduction: Reproduction) -> None:
+    """Server 2 has the commit index 1, and an empty log."""
+    with reproduction("raftos") as cluster:
         cluster.elect("1", "12")
         (heartbeat,) = cluster.take("1", "2")
         cluster.replicate("1", "12", "a")
@@ -51,8 +54,9 @@ def test_a_late_heartbeat_erases_committed_entries(command: Sequence[str]) -> No
         assert (cluster.states["2"].commit, cluster.values("2")) == (1, [])
 
 
-def test_a_vote_of_an_older_term_is_counted(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_a_vote_of_an_older_term_is_counted(reproduction: Reproduction) -> None:
+    """Servers 1 and 2 both lead term 2."""
+    with reproduction("raftos") as cluster:
         cluster.ask("timeout", "1")
         cluster.pass_on("1", "2")
         cluster.ask("timeout", "1")
@@ -61,8 +65,9 @@ def test_a_vote_of_an_older_term_is_counted(command: Sequence[str]) -> None:
         assert cluster.leaders() == {"1": 2, "2": 2}
 
 
-def test_a_duplicated_vote_is_counted_twice(command: Sequence[str]) -> None:
-    with scripted(command, "12345", judged=False) as cluster:
+def test_a_duplicated_vote_is_counted_twice(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 both lead term 1."""
+    with reproduction("raftos", servers="12345") as cluster:
         cluster.ask("timeout", "1")
         cluster.pass_on("1", "2")
         for vote in 2 * cluster.take("2", "1"):
@@ -71,8 +76,9 @@ def test_a_duplicated_vote_is_counted_twice(command: Sequence[str]) -> None:
         assert cluster.leaders() == {"1": 1, "3": 1}
 
 
-def test_two_of_four_servers_are_a_quorum(command: Sequence[str]) -> None:
-    with scripted(command, "1234", judged=False) as cluster:
+def test_two_of_four_servers_are_a_quorum(reproduction: Reproduction) -> None:
+    """Servers 1 and 3 both lead term 1, and commit different entries."""
+    with reproduction("raftos", servers="1234") as cluster:
         cluster.elect("1", "12")
         cluster.replicate("1", "12", "a")
         cluster.elect("3", "34")
@@ -81,8 +87,9 @@ def test_two_of_four_servers_are_a_quorum(command: Sequence[str]) -> None:
         assert (cluster.committed("1"), cluster.committed("3")) == (["a"], ["b"])
 
 
-def test_an_uncommitted_entry_of_an_older_term_blocks_commits(command: Sequence[str]) -> None:
-    with scripted(command, judged=False) as cluster:
+def test_an_uncommitted_entry_of_an_older_term_blocks_commits(reproduction: Reproduction) -> None:
+    """All servers have both entries, but the leader commits none."""
+    with reproduction("raftos") as cluster:
         cluster.elect("1", "12")
         cluster.ask("propose", "1", value="a")
         cluster.pass_on("1", "2")

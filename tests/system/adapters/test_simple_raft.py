@@ -3,8 +3,9 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     ask_among,
 )
@@ -26,8 +27,11 @@ def test_a_cluster_with_bounded_logs_does_not_recover() -> None:
 
 
 @pytest.mark.parametrize(("options", "writes"), [((), 10), (("--bounded",), 2)])
-def test_a_bounded_log_stays_full_after_its_entries_are_applied(options: tuple[str, ...], writes: int) -> None:
-    with scripted(adapter("simple_raft", *options), judged=False) as cluster:
+def test_a_bounded_log_stays_full_after_its_entries_are_applied(
+    reproduction: Reproduction, options: tuple[str, ...], writes: int
+) -> None:
+    """All servers apply two writes. The other eight are never appended."""
+    with reproduction("simple_raft", *options, is_kept=bool(options)) as cluster:
         ask_among(cluster, "123", "timeout")
         for _ in range(10):
             ask_among(cluster, "123", "propose", value="0123456789")

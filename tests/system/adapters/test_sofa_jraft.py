@@ -3,8 +3,9 @@
 import pytest
 
 from adapters.faulty import with_fault
-from raftproof.conformance import judge_lockstep, scripted
+from raftproof.conformance import judge_lockstep
 from tests.support.toolchains import adapter
+from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
     applied,
 )
@@ -35,8 +36,11 @@ def test_a_fault_is_found() -> None:
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(restarts: bool) -> None:
-    with scripted(adapter("sofa_jraft"), "123", judged=False) as cluster:
+def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(
+    reproduction: Reproduction, restarts: bool
+) -> None:
+    """Server 1 takes uncommitted entries for committed, loses them, and then never applies c."""
+    with reproduction("sofa_jraft", is_kept=restarts) as cluster:
         cluster.elect("1", "123")
         cluster.replicate("1", "123")
         cluster.replicate("1", "1", "a", "b")
@@ -52,8 +56,9 @@ def test_a_restart_during_a_change_to_one_voter_commits_the_whole_log(restarts: 
         assert applied(cluster, "1") == ([] if restarts else ["c"])
 
 
-def test_a_late_refusal_during_a_snapshot_stops_replication() -> None:
-    with scripted(adapter("sofa_jraft", "--compact"), "123", judged=False) as cluster:
+def test_a_late_refusal_during_a_snapshot_stops_replication(reproduction: Reproduction) -> None:
+    """Server 3 gets nothing from the leader 1. It catches up only under the next leader."""
+    with reproduction("sofa_jraft", "--compact") as cluster:
         cluster.elect("2", "123")
         cluster.replicate("2", "123")
         cluster.replicate("2", "12", "a")

@@ -19,7 +19,7 @@ func Serve[M any](library Library[M]) {
 	debug.SetGCPercent(1000)
 	in, out := json.NewDecoder(bufio.NewReader(os.Stdin)), json.NewEncoder(os.Stdout)
 	os.Stdout = os.Stderr
-	c := cluster[M]{library: library, dumper: newDumper(library.LeftOut)}
+	c := cluster[M]{library: library, dumper: newDumper(library.LeftOut, library.Essence)}
 	for in.More() {
 		var r request
 		must(in.Decode(&r))
@@ -63,7 +63,7 @@ func (c *cluster[M]) begin(r request) response {
 		old.stop()
 	}
 	c.begun, c.names, c.members = r, slices.Concat(r.Servers, r.Spares), nil
-	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil), ids: map[string]int{}}
+	c.sent, c.distinct = &messages[M]{}, &messages[M]{dumper: newDumper(nil, nil), ids: map[string]int{}}
 	steps := []step{}
 	for _, name := range c.names {
 		member := c.newMember(name, c.sent)

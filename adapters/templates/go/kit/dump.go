@@ -15,6 +15,7 @@ import (
 // its code counts, not the variables that it has captured. The audit of the hashes tests whether that is enough.
 type dumper struct {
 	leftOut   []string
+	essence   map[string]func(reflect.Value) any
 	fields    map[reflect.Type][]field
 	enclosing []pointer
 	buffer    []byte
@@ -31,8 +32,8 @@ type pointer struct {
 	to      reflect.Type
 }
 
-func newDumper(leftOut []string) *dumper {
-	return &dumper{leftOut: leftOut, fields: map[reflect.Type][]field{}}
+func newDumper(leftOut []string, essence map[string]func(reflect.Value) any) *dumper {
+	return &dumper{leftOut: leftOut, essence: essence, fields: map[reflect.Type][]field{}}
 }
 
 // text returns the dump of a value. It is valid until the next call.
@@ -73,6 +74,8 @@ func (d *dumper) dump(out []byte, v reflect.Value, where string) []byte {
 		return closed(out, ']')
 	case kind == reflect.Map:
 		return d.dumpMap(out, v, where)
+	case kind == reflect.Struct && d.essence[v.Type().Name()] != nil:
+		return d.dump(out, reflect.ValueOf(d.essence[v.Type().Name()](v)), where)
 	case kind == reflect.Struct:
 		out = append(out, '{')
 		for _, f := range d.fieldsOf(v.Type()) {

@@ -2,7 +2,10 @@
 // of a server's state for `raftproof check --adapter`. Implement Server, and call Serve.
 package kit
 
-import "math"
+import (
+	"math"
+	"reflect"
+)
 
 // An ID names a server. The first members are 1, 2 and so on; spares follow. 0 is nobody.
 type ID = uint64
@@ -18,6 +21,8 @@ type Library[M any] struct {
 	Can []string
 	// LeftOut lists the fields that the hash leaves out, each as "Type.field": statistics, loggers, random timeouts.
 	LeftOut []string
+	// Essence has, for the name of a struct, what the hash takes in its place: of a ring buffer, the part in use.
+	Essence map[string]func(reflect.Value) any
 	// Network is "duplicating" (the default), "unordered" or "fifo".
 	Network string
 	// ConfigurationFrom is "applied" (the default) or "appended": when a change of the members counts.

@@ -8,6 +8,7 @@ reduction", SOSP 2011).
 
 - `library`: the states of the library's servers, and the requests that find them. `views` has their visible parts.
 - `audit`: tests the assumption on which HOLDS rests, that equal hashes have equal futures.
+- `dumps`: the fields in which states differ, for reports.
 - `process`: a server as a process of the model, with its steps judged. `system` adds bounds, symmetry and properties.
 - `capabilities`: the part of some bounds, or of the suite, that an adapter can follow.
 - `api`: one exploration, and the replay of its counterexample in lockstep.

@@ -12,6 +12,7 @@ from msgspec import structs
 from raftproof.budget import Progress
 from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.exploration.audit import NewStateTests, audit, verify
+from raftproof.conformance.exploration.dumps import multiplying_fields
 from raftproof.conformance.exploration.library import DoubtError, Library, Move
 from raftproof.conformance.exploration.process import LibraryMessage, LibrarySteps
 from raftproof.conformance.exploration.system import (
@@ -60,6 +61,9 @@ class LibraryResult(Result):
 
     doubt: tuple[str, ...] = ()
     """Why the hashes cannot be trusted, as lines of text. The verdict is then inconclusive."""
+
+    multiplying: tuple[str, ...] = ()
+    """If a limit has ended the search: the fields in which servers that report the same state differ most often."""
 
     differences: tuple[str, ...] = ()
     """The harmless and the allowed conditions from which some step differs; such a step need not be reachable."""
@@ -147,6 +151,8 @@ class LibraryExploration:
                 more = {"schedule": schedule, "counterexample": Counterexample(name, (), (), ())}
             elif result.complete:
                 more = {"audited": audit(self._library)}
+            elif result.limit != "interrupted":  # then the adapter may be in the middle of a request
+                more = {"multiplying": multiplying_fields(self._library)}
         except DoubtError as doubt:
             more = {"doubt": doubt.lines, "limit": doubt.summary, "complete": False, "counterexample": None}
         except KeyboardInterrupt:

@@ -7,11 +7,12 @@ raise DoubtError.
 
 import random
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from functools import cache
 from itertools import zip_longest
 from typing import Any
 
+from raftproof.conformance.exploration.dumps import field_lines
 from raftproof.conformance.exploration.library import (
     DoubtError,
     Library,
@@ -42,9 +43,6 @@ MAX_CYCLE_MOVES = 3
 SUSPECT_CYCLES = 3
 ENDLESS_CYCLES = 300
 """A few moves that have led to new states three times in a row are repeated this often, to see whether that ends."""
-
-MAX_SHOWN_FIELDS = 3
-MAX_SHOWN_CHARACTERS = 40
 
 
 # Equal futures
@@ -174,34 +172,3 @@ def require_repeatable(library: Library, server: str, history: Sequence[Move]) -
         lines += fields or [f"  first: {result_text(first)}", f"  second: {result_text(second)}"]
         lines.append("Seed the library's random numbers and stop its clock, or leave such a field out of the dump.")
         raise DoubtError("the state of a server differs between replays", lines)
-
-
-# Dumps
-
-
-def field_lines(one: Any, other: Any) -> list[str]:
-    """Return a line for each of the first fields in which two dumps differ."""
-    if one is None or other is None:
-        return []
-    differing = {name: (a, b) for name, a, b in differing_fields(one, other, "at the top")}
-    lines = [f"The field {name} differs: {short(a)}, then {short(b)}." for name, (a, b) in differing.items()]
-    return lines[:MAX_SHOWN_FIELDS]
-
-
-def differing_fields(one: Any, other: Any, name: str) -> Iterator[tuple[str, Any, Any]]:
-    """Yield the name of each innermost field that differs, and its two values. `name` is that of the whole."""
-    if isinstance(one, dict) and isinstance(other, dict) and one.keys() == other.keys():
-        for field in one:
-            yield from differing_fields(one[field], other[field], field)
-    elif isinstance(one, list) and isinstance(other, list) and len(one) == len(other):
-        for a, b in zip(one, other, strict=True):
-            yield from differing_fields(a, b, name)
-    elif one != other:
-        yield name, one, other
-
-
-def short(value: Any) -> str:
-    text = str(value)
-    if len(text) <= MAX_SHOWN_CHARACTERS:
-        return text
-    return f"{len(value)} items" if isinstance(value, list) else text[:MAX_SHOWN_CHARACTERS] + "..."

@@ -14,7 +14,7 @@ from raftimpl.core.raft import MAX_SERVERS
 from raftproof.conformance.errors import InconclusiveError, UnknownStateError
 from raftproof.conformance.lockstep.protocol import NO_OPTIONS, Adapter, ClusterOptions, LockstepEvent
 from raftproof.conformance.lockstep.recovery import recovers
-from raftproof.conformance.lockstep.run import LockstepRun
+from raftproof.conformance.lockstep.run import Kind, LockstepRun
 from raftproof.conformance.lockstep.scheduler import LockstepScheduler
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.engine.simulation.walks import seed_of_walk
@@ -45,7 +45,7 @@ class LockstepPlan:
     network: Network | None = None
     max_seconds: float | None = None
     shrink_requests: int = 100_000
-    """The maximum number of further requests to shrink one schedule."""
+    """The maximum number of further requests to shrink the rejected schedules."""
     allow: tuple[str, ...] = ()
     strict: bool = False
     spares: int = 0
@@ -111,6 +111,7 @@ class RejectedRun(NamedTuple):
 
     run: LockstepRun
     place: str
+    kind: Kind
 
 
 @dataclass
@@ -130,6 +131,8 @@ class LockstepOutcome:
     last: LockstepRun | None = None
     rejected: list[RejectedRun] = field(default_factory=list)
     """The shortest rejected run of each kind."""
+    rejections: int = 0
+    """The number of rejected runs, also of those that are not kept."""
     why: str = ""
     """The reason if the runs ended early without a rejection."""
     differences: dict[str, Difference] = field(default_factory=dict)
@@ -161,10 +164,11 @@ class LockstepOutcome:
         """Keep the shortest runs: they shrink fastest, and have the fewest differences that are not their cause."""
         if run.rejection is None:
             return
+        self.rejections += 1
         kept: list[RejectedRun] = []
-        for each in sorted([*self.rejected, RejectedRun(run, place)], key=lambda each: len(each.run.events)):
-            alike = [other.run.kind for other in kept if other.run.kind.rule == each.run.kind.rule]
-            if len(alike) < MAX_REJECTED and each.run.kind not in alike:
+        for each in sorted([*self.rejected, RejectedRun(run, place, run.kind)], key=lambda each: len(each.run.events)):
+            alike = [other.kind for other in kept if other.kind.rule == each.kind.rule]
+            if len(alike) < MAX_REJECTED and each.kind not in alike:
                 kept.append(each)
         self.rejected = kept
 

@@ -1,9 +1,11 @@
 """Findings: short schedules that break a rule. One bug shows in many runs, so findings of one kind are merged."""
 
 import shlex
-from collections.abc import Callable, Iterable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
+from itertools import zip_longest
 from pathlib import Path
 from typing import Any
 
@@ -42,11 +44,31 @@ def finding_of(run: LockstepRun, effect: str) -> Finding:
     return Finding(run.rejection, run.kind, schedule_of(run), schedule_in_words(run, effect))
 
 
-def shrunk_finding(adapter: Adapter, plan: LockstepPlan, rejected: RejectedRun, is_over: Callable[[], bool]) -> Finding:
-    found, place = rejected
-    assert found.rejection is not None
-    begin = partial(plan.begin, adapter, found.seed)
-    shrinker = ScheduleShrinker(begin, found.rejection.rule, plan.shrink_requests, is_over)
+def distinct_findings(
+    adapter: Adapter, plan: LockstepPlan, rejected: Iterable[RejectedRun], is_over: Callable[[], bool]
+) -> list[Finding]:
+    """Shrink rejected runs. They share the plan's requests for that, or a library with many bugs would take hours."""
+    findings = []
+    requests = plan.shrink_requests
+    for each in in_turns(rejected):
+        begin = partial(plan.begin, adapter, each.run.seed)
+        shrinker = ScheduleShrinker(begin, each.kind.rule, requests, is_over)
+        findings.append(shrunk_finding(shrinker, each))
+        requests -= shrinker.requests
+    return shortest_of_each_kind(findings)
+
+
+def in_turns(rejected: Iterable[RejectedRun]) -> Iterator[RejectedRun]:
+    """Yield the first run of each rule, then the second of each, and so on."""
+    by_rule: dict[str, list[RejectedRun]] = defaultdict(list)
+    for each in rejected:
+        by_rule[each.kind.rule].append(each)
+    for turn in zip_longest(*by_rule.values()):
+        yield from filter(None, turn)
+
+
+def shrunk_finding(shrinker: ScheduleShrinker, rejected: RejectedRun) -> Finding:
+    found, place, _ = rejected
     run = shrinker.shrink(found.events)
     details = {"found": f"{place}; shrunk in {counted(shrinker.runs, 'run')}"}
     if run is None:
@@ -57,23 +79,19 @@ def shrunk_finding(adapter: Adapter, plan: LockstepPlan, rejected: RejectedRun, 
     return replace(finding, rejection=replace(finding.rejection, where=where), details=details | finding.details)
 
 
-def distinct_findings(
-    adapter: Adapter, plan: LockstepPlan, rejected: Iterable[RejectedRun], is_over: Callable[[], bool]
-) -> list[Finding]:
-    return shortest_of_each_kind(shrunk_finding(adapter, plan, each, is_over) for each in rejected)
-
-
 def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
-    """Return one finding of each kind, the shortest first. Leave out those that only add causes to another."""
+    """Return one finding of each kind, the shortest first. Leave out those that only add to another."""
     shortest: dict[Kind, Finding] = {}
     for finding in sorted(findings, key=lambda finding: len(finding.schedule.events)):
         shortest.setdefault(finding.kind, finding)
-    return [finding for kind, finding in shortest.items() if not any(adds_causes(kind, other) for other in shortest)]
+    return [finding for kind, finding in shortest.items() if not any(adds_to(kind, other) for other in shortest)]
 
 
-def adds_causes(kind: Kind, other: Kind) -> bool:
-    is_alike = (kind.rule, kind.reason) == (other.rule, other.reason)
-    return is_alike and bool(other.causes) and set(other.causes) < set(kind.causes)
+def adds_to(kind: Kind, other: Kind) -> bool:
+    """Return whether a kind has all causes and needs of another, and more. One without a cause explains none with."""
+    if kind == other or (kind.rule, kind.reason) != (other.rule, other.reason) or (kind.causes and not other.causes):
+        return False
+    return set(other.causes) <= set(kind.causes) and set(other.needs) <= set(kind.needs)
 
 
 def findings_in_words(findings: Sequence[Finding], command: str, save: Path | None) -> dict[str, Any]:
@@ -81,7 +99,7 @@ def findings_in_words(findings: Sequence[Finding], command: str, save: Path | No
     if not findings:
         return {}
     first, *others = findings
-    details: dict[str, Any] = {"cause": ", ".join(first.kind.causes)} if first.kind.causes and others else {}
+    details: dict[str, Any] = kind_in_words(first.kind) if others else {}
     details |= first.details
     for number, finding in enumerate(others, 2):
         details[f"finding {number} of {len(findings)}"] = summary(finding)
@@ -109,7 +127,11 @@ def saved_files(judgement: Judgement, save: Path) -> list[Path]:
 def summary(finding: Finding) -> tuple[str, ...]:
     found = finding.rejection
     lines = (found.event, f"breaks {found.rule}: {found.reason}", f"found by {found.where}")
-    return (*lines, f"cause: {', '.join(finding.kind.causes)}") if finding.kind.causes else lines
+    return (*lines, *(f"{name}: {text}" for name, text in kind_in_words(finding.kind).items()))
+
+
+def kind_in_words(kind: Kind) -> dict[str, str]:
+    return {name: ", ".join(words) for name, words in (("cause", kind.causes), ("with", kind.needs)) if words}
 
 
 def schedule_in_words(run: LockstepRun, effect: str) -> dict[str, str]:

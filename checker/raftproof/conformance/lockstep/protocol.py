@@ -1,6 +1,6 @@
 """The protocol between raftproof and an adapter; docs/guides/lockstep.md describes it."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Literal, Protocol
 
 import msgspec
@@ -30,6 +30,11 @@ class ClusterOptions(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unk
 
 
 NO_OPTIONS = ClusterOptions()
+
+
+def single_entries(can: Collection[str]) -> ClusterOptions:
+    """Ask for one entry in a message, if the adapter can. That gives the most moments at which a link can be cut."""
+    return ClusterOptions(batch=1 if "batch" in can else None)
 
 
 def begin_request(

@@ -69,6 +69,19 @@ class Kind(NamedTuple):
     """The unsafe conditions that were false."""
     reason: str
     """Without its numbers; only if the rule alone says too little, as for a panic."""
+    needs: tuple[str, ...] = ()
+    """The unusual circumstances of the run. They tell apart bugs with one cause, such as two ways to miscount votes."""
+
+
+EVEN = "an even number of servers"
+REPEATED = "a repeated message"
+LATE = "a message of an older term"
+UNUSUAL_EVENTS: Mapping[EventKind, str] = {
+    "restart": "a restart",
+    "change": "a change of the members",
+    "compact": "a snapshot",
+    "transfer": "a transfer",
+}
 
 
 class LockstepRun:
@@ -153,7 +166,11 @@ class LockstepRun:
         assert self.rejection is not None
         rule = self.rejection.rule
         is_explained = rule in properties.CATALOGUE and rule != properties.NO_PANIC.name
-        return Kind(rule, self.causes, "" if is_explained else re.sub(r"\d+", "", self.rejection.reason))
+        reason = "" if is_explained else re.sub(r"\d+", "", self.rejection.reason)
+        needs = set(circumstances_of(self._executed))
+        if len(self.header.servers) % 2 == 0:
+            needs.add(EVEN)
+        return Kind(rule, self.causes, reason, tuple(sorted(needs)))
 
     @property
     def leaders(self) -> list[str]:
@@ -254,6 +271,26 @@ class LockstepRun:
         except MalformedStepError as error:
             raise AdapterError(f"{self._adapter.name}: invalid response to {request_name(event)}: {error}") from error
         self.messages.send(event.number, messages)
+
+
+def circumstances_of(run: Sequence[Executed]) -> Iterator[str]:
+    """Yield the unusual events of a run. A repeated or late message counts only if it changes its receiver."""
+    states: dict[str, TraceState] = {}
+    delivered: set[str | int | None] = set()
+    for event, sent, steps in run:
+        before = states.get(event.server)
+        if steps:
+            states[event.server] = steps[-1].state
+        if event.do in UNUSUAL_EVENTS:
+            yield UNUSUAL_EVENTS[event.do]
+        if sent is None:
+            continue
+        if before is not None and before != states[event.server]:
+            if sent.message.id in delivered:
+                yield REPEATED
+            if 0 < sent.message.term < before.term:  # some libraries leave the term of a forwarded request at 0
+                yield LATE
+        delivered.add(sent.message.id)
 
 
 def begin_run(

@@ -7,9 +7,10 @@ from typing import NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError, NoResponseError
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S, AdapterProcess
-from raftproof.conformance.lockstep.protocol import Adapter, StoppedError
+from raftproof.conformance.lockstep.protocol import NO_OPTIONS, Adapter, StoppedError, single_entries
+from raftproof.conformance.lockstep.run import begin_run
 from raftproof.conformance.scripts import figure_8, membership
-from raftproof.conformance.scripts.cluster import ScriptedCluster
+from raftproof.conformance.scripts.cluster import SEED, ScriptedCluster
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.errors import unknown_name
 from raftproof.judgement import Judgement, Rejection
@@ -71,7 +72,8 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
     started = time.monotonic()
     script = SCRIPTS[name]
     try:
-        cluster = ScriptedCluster(adapter, script.servers, allow=allow, strict=strict)
+        options = single_entries(begin_run(adapter, script.servers, (), SEED, NO_OPTIONS).can)
+        cluster = ScriptedCluster(adapter, script.servers, allow=allow, strict=strict, options=options)
     except InconclusiveError as error:
         return Judgement(f"{adapter.name}, script {name}", 0, "steps", TraceValidator.against, why=str(error))
     try:

@@ -11,7 +11,7 @@ from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.lockstep.driver import LockstepOutcome, LockstepPlan, differs, drive
 from raftproof.conformance.lockstep.findings import Finding, distinct_findings, finding_of
 from raftproof.conformance.lockstep.harm_search import HarmSearch
-from raftproof.conformance.lockstep.protocol import Adapter, AdapterError, ClusterOptions, LockstepEvent
+from raftproof.conformance.lockstep.protocol import Adapter, AdapterError, ClusterOptions, LockstepEvent, single_entries
 from raftproof.conformance.lockstep.schedules import replay
 from raftproof.conformance.scripts.api import SCRIPTS, follow
 from raftproof.conformance.scripts.cluster import SEED, ScriptedCluster
@@ -26,7 +26,8 @@ SIZES = (3, 4, 5)
 REQUESTS_OF_SCENES = 150
 """The length of a run of random scenes. Few bugs need more, and old runs get stuck."""
 
-SHRINK_REQUESTS = 20_000
+SHRINK_REQUESTS = 10_000
+"""For all findings of one part."""
 
 HARM_REQUESTS = 400
 """The random requests after the differences of each part."""
@@ -95,8 +96,7 @@ def parts_for(can: Collection[str], common: LockstepPlan, sizes: Sequence[int], 
 def parts_of_size(servers: int, can: Collection[str]) -> Iterator[Part]:
     """Yield the parts for one number of first members. Their requests add up to about a minute of CPU time."""
     changes = "change" in can
-    # One entry in a message gives the most moments at which a scene can be cut.
-    single = ClusterOptions(batch=1 if "batch" in can else None)
+    single = single_entries(can)
 
     def plan(steps: int, spares: int = 0, options: ClusterOptions = single) -> LockstepPlan:
         return LockstepPlan(servers, steps, spares=spares, options=options)
@@ -140,6 +140,7 @@ class PartResult:
     part: Part
     requests: int = 0
     checked: int = 0
+    rejections: int = 0
     figures: Counter[str] = field(default_factory=Counter)
     findings: list[Finding] = field(default_factory=list)
     differences: dict[str, Difference] = field(default_factory=dict)
@@ -154,6 +155,8 @@ class PartResult:
     @property
     def summary(self) -> str:
         findings = counted(len(self.findings), "finding") if self.findings else ""
+        if self.rejections > len(self.findings):
+            findings += f" from {self.rejections:,} rejected runs"
         words = (counted(self.requests, "request"), self.remark, findings, self.unfollowed, self.why, self.error)
         return "; ".join(filter(None, words))
 
@@ -190,6 +193,7 @@ class PartRunner:
             result,
             requests=outcome.requests,
             checked=outcome.checked,
+            rejections=outcome.rejections,
             figures=outcome.figures,
             differences=outcome.differences,
             unsupported=outcome.unsupported,

@@ -44,6 +44,7 @@ def library_total(total: Result, parts: Mapping[str, Result | None]) -> LibraryR
         audited=sum(result.audited for result in results),
         differences=tuple(sorted({name for result in results for name in result.differences})),
         unsupported={kind: why for result in results for kind, why in result.unsupported.items()},
+        multiplying=next((result.multiplying for result in results if result.multiplying), ()),
         doubt=doubted.doubt if doubted else (),
         limit=doubted.limit if doubted else total.limit,
     )
@@ -106,6 +107,9 @@ def library_rows(result: LibraryResult) -> Iterator[str]:
     if result.verdict in ("holds", "vacuous"):
         audit = f"{counted(result.audited, 'step')} had the same results after other histories"
         yield from row("assumes", f"that equal hashes have equal futures;\naudited: {audit}")
+    if result.multiplying:
+        advice = "Leave a field out of the hash only if no step depends on it."
+        yield from row("hashes", f"states that look alike differ mostly in {', '.join(result.multiplying)}.\n{advice}")
     if result.differences:
         yield from row("differs", f"harmlessly, or as allowed: {', '.join(result.differences)}")
 
@@ -148,6 +152,7 @@ def library_document(result: LibraryResult, left_out: Sequence[str]) -> dict[str
         "steps": result.calls,
         "audited_steps": result.audited,
         "doubt": list(result.doubt) or None,
+        "multiplying_fields": list(result.multiplying),
         "differences": list(result.differences),
         "left_out": list(left_out),
     }

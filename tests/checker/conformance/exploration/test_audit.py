@@ -3,6 +3,7 @@
 from itertools import count
 
 from raftimpl.core import types as core
+from raftproof.conformance.exploration.api import LibraryCheck, property_names
 from raftproof.conformance.kit import Host
 from raftproof.conformance.lockstep.reference_adapter import ReferenceServer
 from raftproof.raft import Bounds
@@ -75,3 +76,21 @@ def test_a_random_field_is_named() -> None:
     limit, text = doubt_about(Draws, Bounds(servers=2, terms=1, entries=0))
     assert limit == "the state of a server differs between replays"
     assert "The field Draws.deadline differs" in text
+
+
+class RemembersSenders(ReferenceServer):
+    def start(self) -> None:
+        super().start()
+        self.last_senders: tuple[str, ...] = ()
+
+    def receive(self, sender: str, message: core.Message) -> None:
+        self.last_senders = (*self.last_senders[-1:], sender)
+        super().receive(sender, message)
+
+
+def test_an_unfinished_search_names_the_field_that_multiplies_the_states() -> None:
+    bounds = Bounds(terms=1, entries=0)
+    problem = LibraryCheck("", bounds, property_names(bounds))
+    result = problem.check_running(adapter_of(RemembersSenders), max_states=10)
+    assert result.verdict == "inconclusive"
+    assert result.multiplying[0] == "RemembersSenders.last_senders"
