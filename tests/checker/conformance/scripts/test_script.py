@@ -72,6 +72,9 @@ def test_figure_8_shows_the_harm_of_committing_old_terms(allow: tuple[str, ...])
 def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypatch: pytest.MonkeyPatch) -> None:
     """The log has five old entries. A message with room for more also has the no-op of the new term."""
     monkeypatch.setattr(reference_adapter, "BATCH", batch)
+    assert judge_script_on(committing_old_terms(), "figure-8").verdict == "reject"  # it is asked for single entries
+
+    monkeypatch.setattr(reference_adapter.ReferenceServer, "can", ())
     judgement = judge_script_on(committing_old_terms(), "figure-8")
     assert judgement.verdict == ("reject" if batch <= 5 else "inconclusive")
     assert batch <= 5 or "acknowledges no old entry unless it also gets one of the new term" in judgement.why
