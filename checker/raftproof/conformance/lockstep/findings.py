@@ -88,7 +88,10 @@ def shortest_of_each_kind(findings: Iterable[Finding]) -> list[Finding]:
 
 
 def adds_to(kind: Kind, other: Kind) -> bool:
-    """Return whether a kind has all causes and needs of another, and more. One without a cause explains none with."""
+    """Return whether a kind has all causes and needs of another, and more.
+
+    A kind without causes does not stand for one with causes: they may be different bugs.
+    """
     if kind == other or (kind.rule, kind.reason) != (other.rule, other.reason) or (kind.causes and not other.causes):
         return False
     return set(other.causes) <= set(kind.causes) and set(other.needs) <= set(kind.needs)
