@@ -4,6 +4,7 @@ import pytest
 
 from adapters.faulty import with_fault
 from raftproof.conformance import judge_lockstep
+from raftproof.conformance.lockstep.protocol import StoppedError
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (
@@ -45,3 +46,13 @@ def test_a_heartbeat_commits_entries_after_its_previous_index(reproduction: Repr
         assert (heartbeat.prev_index, cluster.committed("3")) == (0, [])
         cluster.deliver(heartbeat)
         assert cluster.committed("3") == ["no-op"]
+
+
+def test_a_removed_leader_panics_at_the_next_change(reproduction: Reproduction) -> None:
+    """Server 1 has committed its own removal, and still leads. In a debug build, the last request stops it."""
+    with reproduction("openraft") as cluster:
+        ask_among(cluster, "123", "timeout")
+        ask_among(cluster, "123", "change", member="1", to="removed")
+        assert cluster.leaders() == {"1": 1}
+        with pytest.raises(StoppedError, match="Panicked"):
+            cluster.ask("change", "1", member="2", to="removed")

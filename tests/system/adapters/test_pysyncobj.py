@@ -209,3 +209,9 @@ def test_every_fault_is_found(fault: str) -> None:
 def test_the_adapter_passes_the_questions() -> None:
     assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command(NEW, "--journal"))]) == 0
     assert main(["judge", "lockstep", "--check-adapter", "--adapter", shlex.join(command(NEW))]) == 3  # cannot crash
+
+
+def test_random_requests_deliver_a_late_answer() -> None:
+    """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
+    judgement = judge_lockstep(command(NEW), steps=6000, seed=1, runs=20)
+    assert [each.name for each in judgement.differences] == ["count-acknowledgements-nobody-sent"]

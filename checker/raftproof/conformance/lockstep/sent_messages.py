@@ -88,15 +88,15 @@ class SentMessages:
         self._delivered.add(sent.origin)
         self._next_serial[sent.link] = sent.serial + 1
         if self.network is Network.FIFO:
-            self.waiting[:] = [other for other in self.waiting if self.may_arrive(other)]
+            self.waiting[:] = filter(self.may_arrive, self.waiting)
+            self.old[:] = filter(self.may_arrive, self.old)
         else:
             self.set_aside(sent)
             if self.network is Network.UNORDERED:
                 self.old.remove(sent)
 
     def set_aside(self, sent: SentMessage) -> None:
-        """Remove a message from `waiting`. It may still be delivered later, unless the network is fifo."""
+        """Remove a message from `waiting`. It may still arrive: on a fifo network, until a later one of its link has."""
         if sent in self.waiting:
             self.waiting.remove(sent)
-            if self.network is not Network.FIFO:
-                self.old.append(sent)
+            self.old.append(sent)
