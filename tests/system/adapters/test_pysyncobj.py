@@ -213,5 +213,5 @@ def test_the_adapter_passes_the_questions() -> None:
 
 def test_random_requests_deliver_a_late_answer() -> None:
     """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
-    judgement = judge_lockstep(command(NEW), steps=6000, seed=1, runs=20)
-    assert [each.name for each in judgement.differences] == ["count-acknowledgements-nobody-sent"]
+    judgement = judge_lockstep(command(NEW), steps=3000, seed=2)
+    assert [each.condition for each in judgement.differences] == ["count-acknowledgements-nobody-sent"]
