@@ -28,7 +28,7 @@ def violated_property(command: list[str], seed: int) -> str | None:
 
 
 @pytest.mark.parametrize(
-    ("seed", "rule"), [(1, "Terms Never Go Back"), (3, "Acknowledged Entries Stay"), (4, "Leader Completeness")]
+    ("seed", "rule"), [(1, "Terms Never Go Back"), (2, "Acknowledged Entries Stay"), (3, "Election Safety")]
 )
 def test_it_is_rejected(seed: int, rule: str) -> None:
     assert violated_property(adapter("jgroups_raft"), seed) == rule

@@ -8,9 +8,9 @@ from tests.system.adapters.support import ask_among, deliver_oldest
 
 
 def test_it_is_rejected() -> None:
-    rejection = judge_lockstep(adapter("little_raft"), steps=800, seed=1).rejection
+    rejection = judge_lockstep(adapter("little_raft"), servers=4, steps=800, seed=1).rejection
     assert rejection is not None
-    assert rejection.rule == "Election Safety"
+    assert rejection.rule == "Acknowledged Entries Stay"
 
 
 def test_a_single_server_is_rejected_only_with_an_injected_fault() -> None:
