@@ -53,6 +53,7 @@ nav:
       - Check a cluster: tutorials/check.md
       - Step through a cluster: tutorials/explorer.md
       - Run a cluster: tutorials/run.md
+      - Replicate a job queue: tutorials/job-queue.md
       - Judge a history: tutorials/judge.md
   - Guides:
       - Model your protocol: guides/protocols.md
@@ -65,6 +66,7 @@ nav:
       - Test a Raft with threads: guides/threads.md
       - Model check another Raft: guides/check-library.md
       - Test another Raft with vectors: guides/vectors.md
+      - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md
       - Replace a failed server: guides/replace.md
       - Recover from a lost majority: guides/recover.md

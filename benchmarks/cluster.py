@@ -57,14 +57,14 @@ def running(name: str, *options: str) -> Iterator[tuple[Sequence[Member], Path]]
         yield system.members, Path(folder)
 
 
-def load(members: Sequence[Member], clients: int, puts: int) -> Figures:
+def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 128) -> Figures:
     """Measure puts from a number of clients."""
     program = go_program(Path(__file__).parent / "etcd_load", "etcd_load")
     endpoints = ",".join(member.client for member in members)
     done = subprocess.run(
         [
             str(program), "-endpoints", endpoints, "-clients", str(clients), "-connections", str(min(clients, 50)),
-            "-puts", str(puts), "-keys", str(KEYS),
+            "-puts", str(puts), "-keys", str(KEYS), "-value-size", str(value_bytes),
         ],
         capture_output=True,
         check=True,

@@ -30,7 +30,7 @@ from textwrap import indent
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
-from raftimpl.core import raft, types
+from raftimpl.core import flow, members, raft, types
 from raftproof import Result, check
 from raftproof.budget import available_cores
 from raftproof.prove.code import theorems
@@ -82,7 +82,7 @@ CALLS: dict[tuple[str, str], list[tuple[Call, Any]]] = defaultdict(list)
 def mutations() -> Iterator[Mutation]:
     from mutmut.mutation.file_mutation import create_mutations
 
-    for module in (raft, types):
+    for module in (raft, flow, members, types):
         tree, found, *_ = create_mutations(module.__file__, Path(module.__file__).read_text())
         owners = {
             member: f"{node.name.value}." for node in tree.body if hasattr(node, "bases") for member in node.body.body

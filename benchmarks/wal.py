@@ -18,8 +18,8 @@ from rich.console import Console
 from rich.table import Table
 
 from raftimpl.core.types import Entry, Persist
-from raftimpl.server.storage.data_dir import DataDir, Members
-from raftimpl.store.requests import Member
+from raftimpl.node.records import Member
+from raftimpl.node.storage.data_dir import DataDir, Members
 
 COMMAND = b"x" * 200
 """What an entry holds: about a small put."""

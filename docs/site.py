@@ -71,7 +71,7 @@ def on_page_markdown(markdown: str, page: Any, **_: Any) -> str:
         case "design/claims.md":
             return re.sub(r"`([^`\n]+)`(, )?", lambda found: short(found[1]) + ("<br>" if found[2] else ""), markdown)
         case "reference/python.md":
-            return re.sub(r"^- `(raftproof\.[\w.]+)`$", lambda found: api(found[1]), markdown, flags=re.MULTILINE)
+            return re.sub(r"^- `(raft\w+\.[\w.]+)`$", lambda found: api(found[1]), markdown, flags=re.MULTILINE)
     return markdown
 
 

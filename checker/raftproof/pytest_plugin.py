@@ -4,6 +4,8 @@
         judge.history("history.jsonl", format="json", model="etcd")
         judge.trace("trace.ndjson", format="etcd")
 
+The fixture `torture_machine` runs a state machine of your own in a simulated cluster.
+
 Every run of pytest imports this module, so it imports the judges only when a test needs them.
 """
 
@@ -19,6 +21,7 @@ if TYPE_CHECKING:
 
     from raftproof.history import ClientEvent
     from raftproof.judgement import Judgement
+    from raftproof.torture.machines import MachineResult
 
 
 class Judge:
@@ -81,3 +84,22 @@ def judged(judge: Callable[[], Judgement], allow_inconclusive: bool) -> Judgemen
 def judge_fixture() -> Judge:
     """Judge histories and traces: `judge.history(file, format=..., model=...)`."""
     return Judge()
+
+
+@pytest.fixture(name="torture_machine", scope="session")
+def torture_machine_fixture() -> Callable[..., MachineResult]:
+    """Test a state machine under faults: `torture_machine(JobQueue, commands)`. A finding lets the test fail.
+
+    The arguments are those of `raftproof.torture.machines.torture_machine`.
+    """
+
+    def torture(*arguments: Any, **options: Any) -> MachineResult:
+        __tracebackhide__ = True
+        from raftproof.torture.machines import torture_machine
+
+        result = torture_machine(*arguments, **options)
+        if result.verdict != "not violated":
+            pytest.fail(str(result), pytrace=False)
+        return result
+
+    return torture

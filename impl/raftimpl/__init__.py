@@ -1,5 +1,5 @@
-"""The implementation of Raft: a pure core (`raftimpl.core.raft.Raft.step`) and the key-value server around it.
+"""The implementation of Raft: a pure core (`raftimpl.core.raft.Raft.step`), a library, and a key-value server.
 
-`core` is the protocol. `store` is the replicated state machine, `etcd` the API for clients, and `http2` the protocol
-below that API. `server` connects them to a disk, a network and timers.
+`core` is the protocol. `node` is the library: it connects the core to a disk, a network, timers and any state machine.
+`server` uses it to replicate the `store`, for clients of the API in `etcd`; `http2` is the protocol below that API.
 """

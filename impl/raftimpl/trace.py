@@ -130,7 +130,7 @@ def configuration_record(names: Sequence[str], configuration: core.Configuration
     return {
         "voters": [names[server] for server in sorted(configuration.voters)],
         "learners": [names[server] for server in sorted(configuration.learners)],
-    }
+    } | ({"outgoing": [names[server] for server in sorted(configuration.outgoing)]} if configuration.outgoing else {})
 
 
 def text_of(command: bytes) -> str:

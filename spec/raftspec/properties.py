@@ -161,6 +161,11 @@ MESSAGES_KEEP_THEIR_LIMITS = RaftProperty(
     "Messages Keep Their Limits",
     "An AppendEntries has no more entries and bytes than allowed, except for a single large entry.",
 )
+FLOW_IS_CONTROLLED = RaftProperty(
+    "Flow Is Controlled",
+    "A leader repeats entries only after a rejection, and a snapshot only when its transfer has ended. At most two "
+    "full messages are in flight to a follower.",
+)
 
 # Progress from every reachable state
 

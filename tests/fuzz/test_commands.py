@@ -2,7 +2,7 @@
 
 import msgspec
 
-from raftimpl.store.machine import Batch, Machine, encode_batch, from_snapshot
+from raftimpl.node.records import Batch
 from raftimpl.store.requests import (
     Compact,
     Compare,
@@ -19,6 +19,7 @@ from raftimpl.store.requests import (
     SortTarget,
     Txn,
 )
+from tests.impl.node.replicas import encode_batch, from_snapshot, new_replica
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz
 
@@ -37,10 +38,10 @@ COMMANDS = [
 
 
 def apply(command: bytes) -> None:
-    machine = Machine()
-    machine.apply(1, BEFORE)
-    machine.apply(2, command)
-    from_snapshot(machine.to_snapshot())
+    replica = new_replica()
+    replica.apply(1, BEFORE)
+    replica.apply(2, command)
+    from_snapshot(replica.to_snapshot())
 
 
 def test_commands() -> None:

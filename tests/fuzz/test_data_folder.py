@@ -3,12 +3,12 @@
 from pathlib import Path
 
 from raftimpl.core.types import Entry, Persist, Snapshot
-from raftimpl.server.errors import DiskError
-from raftimpl.server.storage.data_dir import DataDir
-from raftimpl.server.storage.files import Files
-from raftimpl.server.storage.snapshots import Snapshots
+from raftimpl.node.errors import DiskError
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.storage.files import Files
+from raftimpl.node.storage.snapshots import Snapshots
 from raftproof.torture.simulated.file_system import MemoryFileSystem
-from tests.impl.server.storage import folders
+from tests.impl.node.storage import folders
 from tests.support.fuzzing import fuzz
 
 PATH = Path("/data")

@@ -27,16 +27,19 @@ from raftimpl.core.types import (
     Snapshot,
     TimeoutNow,
 )
-from raftimpl.server.storage.data_dir import Members
-from raftimpl.server.transport.dialer import Dialer
-from raftimpl.server.transport.protocol import VERSION, ClockedMessage, Handshake, decode_message
-from raftimpl.server.transport.tcp import TcpTransport
-from raftimpl.store.machine import Batch, Machine, encode_batch
-from raftimpl.store.requests import Member, Put
+from raftimpl.node.records import Batch, Member
+from raftimpl.node.replica import Replica
+from raftimpl.node.storage.data_dir import Members
+from raftimpl.node.transport.dialer import Dialer
+from raftimpl.node.transport.protocol import VERSION, ClockedMessage, Handshake, decode_message
+from raftimpl.node.transport.tcp import TcpTransport
+from raftimpl.store.machine import StoreMachine
+from raftimpl.store.requests import Put
 from tests.conftest import cases
-from tests.impl.server.node.cluster import Nodes, in_virtual_time, nodes
-from tests.impl.server.storage.folders import roster_of
-from tests.impl.server.transport.test_tcp import snapshot_of
+from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
+from tests.impl.node.replicas import encode_batch, new_replica
+from tests.impl.node.storage.folders import roster_of
+from tests.impl.node.transport.test_tcp import snapshot_of
 from tests.support.extreme_numbers import EXTREMES, with_extreme_numbers
 from tests.support.fuzzing import FUZZ_SECONDS, fuzz
 
@@ -88,19 +91,20 @@ class Storage:
 
 class Listener:
     has_capacity = is_leaderless = True
-    machine = Machine()
+    new_machine = StoreMachine
+    replica = new_replica()
 
     async def measure_read(self) -> float:
         return 0.1
 
-    def receive(self, sender: int, message: Message, clock: int, machine: Machine | None = None) -> None:
+    def receive(self, sender: int, message: Message, clock: int, replica: Replica | None = None) -> None:
         assert sender > 0
         assert isinstance(message, Message)
 
-    def remaining_ttl(self, lease: int) -> None:
+    def answer(self, lease: int) -> None:
         pass
 
-    heard_from = disconnected = distrusted = remaining_ttl
+    heard_from = disconnected = distrusted = answer
 
 
 class Transport(asyncio.Transport):
@@ -138,15 +142,15 @@ def test_connections() -> None:
     """Any bytes on a connection can only end that connection."""
     peer = Member(1, 2, "s2", ("http://peer:1",))
     own = Members(7, 0, 2, (Member(0, 1, "s1", ()), peer))
-    name, content = snapshot_of(Machine())
+    name, content = snapshot_of(new_replica())
     purposes: list[tuple[dict[str, Any], list[bytes]]] = [
         ({}, [ENCODER.encode(ClockedMessage(1, message)) for message in MESSAGES]),
         (
             {"snapshot": name},
             [content, b"", ENCODER.encode(ClockedMessage(1, InstallSnapshot(2, Snapshot(0, 0, name))))],
         ),
-        ({"lease": 7}, []),
-        ({"lease": 0, "measures_read": True}, []),
+        ({"question": 7}, []),
+        ({"question": 0, "measures_read": True}, []),
         ({"member": peer}, []),
         ({"founder": peer}, []),
         ({"joins_at": peer.peer_urls}, []),
@@ -167,7 +171,7 @@ def test_connections() -> None:
         reader.feed_eof()
         writer = asyncio.StreamWriter(Transport(), asyncio.StreamReaderProtocol(reader), reader, loop)
         transport = TcpTransport(Trusting(own, Storage().publish_epochs, ()), Storage())
-        transport.node = Listener()
+        transport.driver = Listener()
         transport.set_roster(roster_of(own))
         await transport.serve(reader, writer)
         await transport.close()

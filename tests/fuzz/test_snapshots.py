@@ -4,11 +4,12 @@ from collections.abc import Iterator
 from contextlib import suppress
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.server.node.snapshotter import load_machine
-from raftimpl.server.storage.snapshots import snapshot_name
-from raftimpl.store.machine import Batch, Machine, encode_batch, from_snapshot
+from raftimpl.node.records import Batch
+from raftimpl.node.replica import Replica
+from raftimpl.node.storage.snapshots import snapshot_name
 from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put, Range, RangeResponse, Txn
 from raftimpl.store.snapshots import LENGTH_BYTES
+from tests.impl.node.replicas import encode_batch, from_snapshot, load_replica, new_replica
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz
 
@@ -19,43 +20,43 @@ HISTORY = (
 )
 
 
-def machine(batches: int) -> Machine:
-    found = Machine()
+def replica(batches: int) -> Replica:
+    found = new_replica()
     for index, requests in enumerate(HISTORY[:batches], 1):
         found.apply(index, encode_batch(Batch(index % 2, 1, index, requests)))
     return found
 
 
-def snapshot_of(of: Machine) -> bytes:
+def snapshot_of(of: Replica) -> bytes:
     return b"".join(of.to_snapshot())
 
 
 def load_and_use(snapshot: bytes) -> None:
     """Load a snapshot; require that the machine can go on, and be saved again."""
     index = from_snapshot([snapshot]).applied_index
-    loaded = load_machine(snapshot_name(index if 0 <= index < 2**62 else 0, "0" * 64), [snapshot])
+    loaded = load_replica(snapshot_name(index if 0 <= index < 2**62 else 0, "0" * 64), [snapshot])
     again = from_snapshot([snapshot_of(loaded)])
     assert snapshot_of(again) == snapshot_of(loaded)
-    before = loaded.store.revision
+    before = loaded.machine.store.revision
     applied = loaded.apply(loaded.applied_index + 1, encode_batch(Batch(7, 1, 1, (Put(b"key 1"),))))
     assert applied is not None
-    assert loaded.store.revision == before + 1
-    found = loaded.store.read(Range(b"\0", b"\0"))
+    assert loaded.machine.store.revision == before + 1
+    found = loaded.machine.store.read(Range(b"\0", b"\0"))
     assert isinstance(found, RangeResponse)
     for kv in found.kvs:
         assert 1 < kv.create_revision <= kv.mod_revision <= found.revision < 2**63
         assert 1 <= kv.version <= kv.mod_revision
-    assert all(-(2**63) <= lease < 2**63 for lease in loaded.store.leases())
+    assert all(-(2**63) <= lease < 2**63 for lease in loaded.machine.store.leases())
     numbers = [loaded.applied_index, *(number for session in loaded.sessions.items() for number in session[1])]
     assert all(0 <= number < 2**63 for number in numbers)
 
 
 def test_snapshots() -> None:
-    fuzz(load_and_use, [snapshot_of(machine(batches)) for batches in range(4)], (MalformedInputError,))
+    fuzz(load_and_use, [snapshot_of(replica(batches)) for batches in range(4)], (MalformedInputError,))
 
 
 def test_extreme_numbers() -> None:
-    sample = snapshot_of(machine(len(HISTORY)))
+    sample = snapshot_of(replica(len(HISTORY)))
     for start, end in record_bounds(sample):
         for changed in with_extreme_numbers(sample[start + LENGTH_BYTES : end]):
             record = len(changed).to_bytes(LENGTH_BYTES) + changed

@@ -5,9 +5,9 @@ from functools import partial
 from random import Random
 
 from raftimpl.core.types import DurableState
-from raftimpl.server.errors import DiskError
-from raftimpl.server.storage.files import Files
-from raftimpl.server.storage.wal import (
+from raftimpl.node.errors import DiskError
+from raftimpl.node.storage.files import Files
+from raftimpl.node.storage.wal import (
     RECORD_HEADER_BYTES,
     RecordKind,
     WriteAheadLog,
@@ -15,8 +15,8 @@ from raftimpl.server.storage.wal import (
     record_at,
 )
 from raftproof.torture.simulated.file_system import MemoryFileSystem
-from tests.impl.server.storage.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
-from tests.impl.server.storage.writes import some_writes
+from tests.impl.node.storage.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
+from tests.impl.node.storage.writes import some_writes
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz
 

@@ -196,7 +196,7 @@ def test_walks_with_snapshots_are_accepted(options: list[str], tmp_path: Path) -
 
 
 REJECTED = {
-    "append-behind-snapshot": "HandleAppendEntries",
+    "append-behind-snapshot": "Log Matching",
     "snapshot-one-too-late": "AppendEntries",
     "snapshot-sets-term": "UpdateTerm",
     "install-stale-snapshot": "HandleAppendEntries",
@@ -204,7 +204,7 @@ REJECTED = {
     "forget-snapshot": "Restart",
     "step-aside-clears-vote": "HandleRequestVote",
 }
-"""Mutants whose walks with snapshots are rejected, and at which action of those that the steps might be."""
+"""Mutants whose walks with snapshots are rejected, and at which property, or action that the step might be."""
 
 
 @pytest.mark.thorough(but=["append-behind-snapshot", "snapshot-one-too-late", "forget-snapshot"])

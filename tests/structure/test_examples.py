@@ -48,7 +48,7 @@ def examples(path: Path) -> list[re.Match[str]]:
     return [block for block in found if not (block["note"] or "").startswith(("not run:", "tested in"))]
 
 
-@pytest.mark.thorough(but=["[README]", "[check]", "[run]", "[judge]", "[protocols]", "[stories]"])
+@pytest.mark.thorough(but=["[README]", "[check]", "[run]", "[job-queue]", "[judge]", "[protocols]", "[stories]"])
 @pytest.mark.parametrize("path", [path for path in DOCUMENTS if examples(path)], ids=lambda path: path.stem)
 def test_examples_print_what_is_shown(
     path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch

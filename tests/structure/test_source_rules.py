@@ -12,6 +12,7 @@ from types import FunctionType
 
 import pytest
 
+from raftimpl.core.flow import FlowControl
 from raftimpl.core.raft import Raft
 from tests.conftest import ROOT
 
@@ -31,7 +32,7 @@ STANDARD_LIBRARY_OF_THE_SPECIFICATION = {
 PURE = ["raftspec", "raftimpl"]
 """Packages without clock, randomness, I/O, logging and globals."""
 
-AROUND_THE_CORE = ["raftimpl.store", "raftimpl.server", "raftimpl.http2", "raftimpl.etcd"]
+AROUND_THE_CORE = [f"raftimpl.{name}" for name in ("store", "node", "server", "net", "logs", "http2", "etcd")]
 """What makes a server of the core; the core knows nothing of them."""
 
 DETERMINISTIC = "raftimpl.store"
@@ -183,7 +184,7 @@ def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
 
 def test_exported_functions_and_classes_are_described() -> None:
     for package in ("raftproof", "raftproof.model", "raftproof.engine", "raftproof.conformance", "raftproof.history",
-                    "raftproof.prove", "raftproof.raft", "raftproof.report"):  # fmt: skip
+                    "raftproof.prove", "raftproof.raft", "raftproof.report", "raftimpl.node"):  # fmt: skip
         module = importlib.import_module(package)
         for name in module.__all__:
             exported = getattr(module, name)
@@ -196,7 +197,7 @@ def test_exported_functions_and_classes_are_described() -> None:
 
 def test_every_rule_of_raft_names_its_source() -> None:
     """A reader finds each rule of the paper by its section."""
-    for name, method in vars(Raft).items():
+    for name, method in (vars(Raft) | vars(FlowControl)).items():
         if callable(method) and name not in {"__init__", "start", "step", "handle", "peers", "number_of_ids"}:
             text = method.__doc__ or ""
             assert any(word in text for word in ("section", "Figure", "thesis", "AppendEntries")), name

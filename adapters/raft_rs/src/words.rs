@@ -50,6 +50,10 @@ pub fn body(message: &Message) -> Body {
             Body::InstallSnapshot { index: metadata.index, index_term: metadata.term, configuration }
         }
         MessageType::MsgTimeoutNow => Body::TimeoutNow,
-        other => Body::Other { what: format!("{other:?}") },
+        // A leader answers a read with its commit index, whose entry is of its own term. The receiver may commit it.
+        MessageType::MsgReadIndexResp => {
+            Body::Other { what: "MsgReadIndexResp".into(), commit: index, commit_term: message.term }
+        }
+        other => Body::Other { what: format!("{other:?}"), commit: 0, commit_term: 0 },
     }
 }

@@ -1,6 +1,6 @@
 """The options for the bounds of a cluster, which `check`, `simulate`, `explorer` and `vectors` share.
 
-Typer reads options from the signature of a function. `with_bounds` adds these twenty to a signature, so that four
+Typer reads options from the signature of a function. `with_bounds` adds them to a signature, so that four
 commands need not repeat them. Each has the name, the type and the default of a field of `Bounds`.
 """
 
@@ -36,6 +36,7 @@ BOUND_OPTIONS = {
     ),
     "forwarding": FEATURES.flag("Clients ask any server, not only the leader."),
     "learners": FEATURES.flag("Servers also join as learners, which do not vote."),
+    "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
     "torn_steps": FEATURES.flag("Crashes also happen between two outputs of a step."),
     "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),
     "batch": FEATURES.option("N", "Maximum number of entries in one AppendEntries."),

@@ -3,12 +3,14 @@
 import ast
 import enum
 import inspect
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache, lru_cache, partial, reduce
 from operator import attrgetter
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import Any
+
+import msgspec
 
 from raftproof.interpreter.built_ins import CALLBACKS, FILTERS, FUNCTIONS, METHODS, replaced, type_of
 from raftproof.interpreter.conversion import field_names, lifted
@@ -39,7 +41,8 @@ class BuiltInMethod(Callee):
 class Interpreter:
     """Executes calls on the current path. `forks` selects the functions in which conditions fork the path.
 
-    Forks make more paths, merging makes larger formulas. The choice only affects speed.
+    Forks make more paths, merging makes larger formulas. The choice only affects speed. So do `summaries`: each gets
+    the result of a function, and returns a simpler value that is equal to it, or that stands for more values.
 
     Examples:
         >>> from calendar import isleap
@@ -48,8 +51,13 @@ class Interpreter:
         True
     """
 
-    def __init__(self, forks: Callable[[FunctionType], bool] = lambda _: False) -> None:
+    def __init__(
+        self,
+        forks: Callable[[FunctionType], bool] = lambda _: False,
+        summaries: Mapping[object, Callable[[Value], Value]] | None = None,
+    ) -> None:
         self._forks = forks
+        self._summaries = summaries or {}
         self._depth = 0
 
     def call(self, function: Value, /, *arguments: Value, **keywords: Value) -> Value:
@@ -68,7 +76,8 @@ class Interpreter:
                 return self._call_built_in(function, list(arguments), keywords)
             case FunctionType():
                 frame = Frame(self, function, definition_of(function), self._forks(function))
-                return self._run(frame, first_variables(function, arguments, keywords))
+                result = self._run(frame, first_variables(function, arguments, keywords))
+                return self._summaries[function](result) if function in self._summaries else result
             case _ if function is getattr or function is attrgetter or function is partial:
                 return self._call_reflective(function, arguments, keywords)
             case type():
@@ -118,10 +127,14 @@ class Interpreter:
             given = signature.bind(*arguments, **keywords).arguments
         except TypeError:
             path.raises("TypeError")
-        parameters = signature.parameters
-        return Record(
-            cls, {n: given[n] if n in given else lifted(parameters[n].default) for n in field_names(cls) or ()}
-        )
+        fields = {n: given[n] if n in given else self._default(cls, n) for n in field_names(cls) or ()}
+        return Record(cls, fields)
+
+    def _default(self, cls: type, name: str) -> Value:
+        for field in msgspec.structs.fields(cls) if issubclass(cls, msgspec.Struct) else ():
+            if field.name == name and field.default_factory is not msgspec.NODEFAULT:
+                return self.call(lifted(field.default_factory))
+        return lifted(real_signature(cls).parameters[name].default)
 
     def initialize(
         self, instance: Record, classes: tuple[type, ...], arguments: Any, keywords: dict[str, Value]

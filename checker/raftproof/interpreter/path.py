@@ -166,10 +166,7 @@ class Path:
         self._defined: dict[tuple[Any, ...], tuple[Term, list[Term]]] = {}
         self._name_count = 0
         self._statement_count = 0
-        self._solver = self.solver()
-        self._asserted: list[Term] = []
-        self._asserted_facts = 0
-        self._asserted_symbols: set[str] = set()
+        self.set_aside()
         if self.proofs is not None:
             self.proofs.append([])
 
@@ -341,6 +338,13 @@ class Path:
         made.set(**{"mbqi": False, "auto_config": False, "random_seed": self.seed, **options})
         return made
 
+    def set_aside(self, *stems: str) -> None:
+        """From now on, first try without the definitions of these kinds of symbols. That only affects speed."""
+        self._solver = self.solver()
+        self._asserted: list[Term] = []
+        self._asserted_facts = 0
+        self._asserted_symbols = {symbol for symbol in self.definitions if symbol.partition("!")[0] in stems}
+
     def proves(self, claim: Term, effort: Effort = Effort.THOROUGH) -> bool:
         """Return whether the solver proves a claim under the current guards."""
         denial = as_z3(all_of(*self.guards, negation(claim)))
@@ -350,7 +354,7 @@ class Path:
         return self._answers[key][0]
 
     def _is_unsat(self, denial: Term, effort: Effort) -> bool:
-        new = [*self.facts[self._asserted_facts :], *([] if self._asserted else [AXIOM])]
+        new = self.facts[self._asserted_facts :]
         new += self._laws_for(new, self._asserted_symbols)
         assert_all(self._solver, new)
         self._asserted += new
@@ -358,10 +362,13 @@ class Path:
         query = [*self._laws_for([denial], set(self._asserted_symbols)), denial]
         self._solver.set(rlimit=QUESTION_RLIMIT if effort is Effort.QUESTION else GOAL_RLIMIT)
         self._solver.push()
-        is_unsat = self._check(self._solver, query)
+        # The axiom has an instance for each pair of sets. Most goals are not about sizes, and do without it at first.
+        is_about_sizes = any(symbol.startswith("size!") for symbol in self._symbols[denial.get_id()][0])
+        is_unsat = self._check(self._solver, [*query, AXIOM] if is_about_sizes else query)
         self._solver.pop()
-        assertions = (*self._asserted, *query)
+        assertions = (AXIOM, *self._asserted, *query)
         if effort is Effort.THOROUGH and not is_unsat:
+            assertions = (AXIOM, *self.facts, *self._laws_for([*self.facts, denial], set()), denial)
             is_unsat = any(self._check(solver, assertions) for solver in self._further_solvers())
         if is_unsat and self.proofs is not None:
             self.proofs[-1].append(assertions)

@@ -41,6 +41,7 @@ class Bounds:
             are only needed for repetitions; each one adds many states.
         forwarding: Clients may ask any server, not just the leader.
         learners: Changes also make servers learners.
+        joint: Changes also replace any number of voters, by joint consensus. Entering and leaving it is one change.
         pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
             recently, and then ignores candidates (stickiness).
         torn_steps: A crash may also happen between two outputs of one step.
@@ -73,6 +74,7 @@ class Bounds:
     spares: int = 0
     forwarding: bool = False
     learners: bool = False
+    joint: bool = False
     pre_vote: bool = False
     torn_steps: bool = False
     saved_commits: bool = False
@@ -126,6 +128,7 @@ class Bounds:
             counted(self.changes, "membership change") if self.changes else "",
             counted(self.spares, "spare server") if self.spares else "",
             "servers become learners" if self.learners else "",
+            "joint consensus" if self.joint else "",
             "PreVote and stickiness" if self.pre_vote else "",
             "clients ask any server" if self.forwarding else "",
             f"at most {counted(self.batch, 'entry', 'entries')} a message",
@@ -257,8 +260,8 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
             yield f"invalid {flag.name} {value!r}: expected true or false"
     if bounds.network is Network.DUPLICATING and not bounds.lossy:
         yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
-    if (bounds.spares or bounds.learners) and not bounds.changes:
-        yield "invalid changes 0: expected at least 1 with spares or learners"
+    if (bounds.spares or bounds.learners or bounds.joint) and not bounds.changes:
+        yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
     if bounds.torn_steps and not bounds.crashes:
         yield "invalid crashes 0: expected at least 1 with torn steps"
     if bounds.saved_commits and not bounds.crashes:

@@ -17,6 +17,7 @@ from typing import Any, NamedTuple
 
 import coverage
 
+from raftimpl.core import flow, members, raft
 from raftimpl.core.raft import Raft
 from raftproof.engine.result import Arc
 from raftproof.engine.semantics import execute_step
@@ -26,7 +27,11 @@ from raftproof.raft.process import Node, RaftProcess
 
 DIFFERS = "A step differs from Raft's"
 
+CORE = {module.__name__: module for module in (raft, flow, members)}
+"""The modules with rules."""
+
 OPTIONS = {
+    r"joint|outgoing": "--changes 1 --joint",
     r"pre_?vote|ignores_candidate": "--pre-vote",
     r"transfer|timeout_?now|take_over": "--transfers 1 --terms 2",
     r"check_?quorum|step_down": "--quorum-timeouts 1",
@@ -144,13 +149,13 @@ def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple
             owner, _, rule = name.rpartition(".")
             is_replaced = getattr(getattr(variant, rule, None), "__qualname__", name) != name
             is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
-            if rule and is_in_use and (module == Raft.__module__ or owner in classes):
-                yield file, name.removeprefix("Raft."), report
+            if rule and is_in_use and (module in CORE or owner in classes):
+                yield file, rule if module in CORE else name, report
 
 
 def source_files(variant: type[Raft]) -> dict[str, str]:
-    """Return the files of a variant and its bases, by module. Workers may have them in other folders."""
-    files = {}
+    """Return the files of a variant, its bases and the core, by module. Workers may have them in other folders."""
+    files = {name: str(Path(inspect.getfile(module)).resolve()) for name, module in CORE.items()}
     for each in variant.__mro__:
         with suppress(TypeError, OSError):  # a class without a source file
             file = Path(inspect.getsourcefile(each) or "")

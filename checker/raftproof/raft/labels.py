@@ -15,7 +15,7 @@ from raftimpl.core import types as core
 from raftproof.model import Deliver
 from raftproof.raft.process import Crash, CrashWithin, HearsLeader, Node, entries_in, whole
 
-INPUT_TEXTS = {
+INPUT_TEXTS: dict[type, str] = {
     core.ElectionTimeout: "has an election timeout",
     core.HeartbeatTimeout: "has a heartbeat timeout",
     core.ReadRequest: "is asked by a client for linearizable read {0.request_id}",
@@ -36,7 +36,7 @@ CHANGE_TEXTS = {
 
 SERVER_FIELDS = ("voted_for", "leader_id")
 
-BOOKKEEPING = ("votes_granted", "next_index", "match_index", "acked_round")
+BOOKKEEPING = ("votes_granted", "next_index", "match_index", "flow", "acked_round")
 """Fields that are reset with the role; shown only if they are not empty."""
 
 
@@ -73,6 +73,8 @@ class RaftLabels:
                 return self._members(value)
             case core.Change(server, to):
                 return f"{self.process(server)} is {to.value}"
+            case core.JointChange():
+                return self._joint_change(value)
             case core.Snapshot():
                 return f"[{self._stands_for(value)}]"
             case core.Log():
@@ -99,9 +101,14 @@ class RaftLabels:
         return f"{entry.term}:{command}{self._members(entry.configuration)}"
 
     def _members(self, configuration: core.Configuration) -> str:
-        """Return the members as short text, such as {0, 1, 2; learners 3}."""
-        learners = f"; learners {', '.join(map(str, sorted(configuration.learners)))}" if configuration.learners else ""
-        return "{" + ", ".join(map(str, sorted(configuration.voters))) + learners + "}"
+        """Return the members as short text, such as {0, 1, 3; outgoing 0, 1, 2; learners 4}."""
+        groups = {"": configuration.voters, "outgoing ": configuration.outgoing, "learners ": configuration.learners}
+        return "{" + "; ".join(name + ", ".join(map(str, sorted(ids))) for name, ids in groups.items() if ids) + "}"
+
+    def _joint_change(self, change: core.JointChange) -> str:
+        groups = {"add": change.added, "remove": change.removed}
+        texts = (f"{verb} {', '.join(map(self.process, sorted(ids)))}" for verb, ids in groups.items() if ids)
+        return " and ".join(texts) or "change nothing"
 
     def _stands_for(self, snapshot: core.Snapshot) -> str:
         """Return the entries in a snapshot, with its last index and term if they disagree."""
@@ -128,7 +135,12 @@ class RaftLabels:
         if isinstance(input, core.ClientRequest):
             if input.change is None:
                 return f"is asked by a client to write {command_text(input.command)}"
+            if isinstance(input.change, core.JointChange):
+                return f"is asked to {self._joint_change(input.change)}, by joint consensus"
             return CHANGE_TEXTS[input.change.to].format(self.process(input.change.server))
+        if isinstance(input, core.HeartbeatTimeout) and input.snapshots_under_way:
+            receivers = " and ".join(map(self.process, input.snapshots_under_way))
+            return f"{INPUT_TEXTS[core.HeartbeatTimeout]} while it sends a snapshot to {receivers}"
         if isinstance(input, Crash) and input.commit_index:
             return f"{INPUT_TEXTS[Crash]}, with the saved commit index {input.commit_index}"
         return INPUT_TEXTS[type(input)].format(input)

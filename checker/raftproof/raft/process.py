@@ -8,7 +8,7 @@ stores this list. So every entry can be recovered from a snapshot, and propertie
 """
 
 from collections.abc import Iterable, Iterator
-from functools import lru_cache
+from functools import cache, lru_cache
 from itertools import product
 from types import UnionType
 from typing import Any
@@ -20,6 +20,7 @@ from raftimpl.core import types as core
 from raftimpl.core.raft import Raft, persisted
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.raft.bounds import Bounds
+from raftspec.quorum import majority
 
 
 class Node(core.Value, frozen=True):
@@ -106,8 +107,7 @@ class RaftProcess:
         leads = server.role is core.Role.LEADER
         if server.current_term < self.bounds.terms:
             yield core.ElectionTimeout(), not leads
-        if self.bounds.heartbeats:
-            yield core.HeartbeatTimeout(), leads
+        yield from ((timeout, leads) for timeout in self._heartbeat_timeouts(server))
         if self.bounds.quorum_timeouts:
             yield core.CheckQuorum(), leads
         yield from self._requests_of_operator(server)
@@ -117,12 +117,22 @@ class RaftProcess:
             for index in range(max(1, server.log.first_index - 2), server.commit_index + 1):
                 yield core.Compact(index, b""), index >= server.log.first_index
 
+    def _heartbeat_timeouts(self, server: core.ServerState) -> Iterator[core.HeartbeatTimeout]:
+        """Yield the timeouts with and without snapshots under way. One that ends joint consensus needs no bound."""
+        if self.bounds.heartbeats or (self.bounds.joint and members_in(whole(server.log), self.bounds).outgoing):
+            yield core.HeartbeatTimeout()
+        awaiting = tuple(pid for pid, flow in enumerate(server.flow) if flow is core.Flow.SNAPSHOT)
+        if self.bounds.heartbeats and awaiting:
+            yield core.HeartbeatTimeout(awaiting)
+
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
         """Yield changes and transfers. A change that a follower forwards is left to the property Progress."""
         if self.bounds.changes and not has_other_leader(server):
             kinds = [kind for kind in KINDS_OF_CHANGE if self.bounds.learners or kind is not core.Membership.LEARNER]
             for member, kind in product(range(self.bounds.all_servers), kinds):
                 yield core.ClientRequest(None, core.Change(member, kind)), False
+            if self.bounds.joint:
+                yield from ((core.ClientRequest(None, each), False) for each in joint_changes(self.bounds.all_servers))
         if self.bounds.transfers:
             for target in sorted(self.raft.configuration(server).voters):
                 yield core.TransferLeadership(target), server.role is core.Role.LEADER and target != server.id
@@ -192,7 +202,7 @@ class RaftProcess:
         return Step(restarted.state, sends_of(done), (*done, Lost(server)))
 
     def _restart(self, pid: int, disk: core.DurableState, commit_index: int = 0) -> Step:
-        """Load the snapshot, and apply the entries up to the commit index, as `raftimpl.server.node.node` does."""
+        """Load the snapshot, and apply the entries up to the commit index, as `raftimpl.node.driver.driver` does."""
         server = self.raft.start(pid, disk)
         require_types(server, core.ServerState)
         server = replace(server, commit_index=max(server.commit_index, commit_index))
@@ -233,8 +243,29 @@ def members_in(entries: core.Entries, bounds: Bounds) -> core.Configuration:
     return core.Configuration(frozenset(range(bounds.servers)))
 
 
-def changed(members: core.Configuration, change: core.Change) -> core.Configuration:
+def has_majorities(servers: Iterable[int | None], members: core.Configuration) -> bool:
+    """Return whether some servers are a quorum. This does not depend on the rules that are checked."""
+    agreeing = set(servers)
+    return all(
+        len(agreeing & voters) >= majority(len(voters)) for voters in (members.voters, members.outgoing) if voters
+    )
+
+
+@cache
+def joint_changes(servers: int) -> tuple[core.JointChange, ...]:
+    """Return all requests that add or remove at least two of these servers."""
+    changes = (
+        core.JointChange(*(frozenset(pid for pid, kind in enumerate(kinds) if kind == wanted) for wanted in "+-"))
+        for kinds in product("+-=", repeat=servers)
+    )
+    return tuple(change for change in changes if len(change.added | change.removed) >= 2)
+
+
+def changed(members: core.Configuration, change: core.Change | core.JointChange) -> core.Configuration:
     """Return the members that a change asks for. A server only moves from learner to voter to removed."""
+    if isinstance(change, core.JointChange):
+        new = (members.voters | change.added) - change.removed - members.removed
+        return core.Configuration(new, members.learners - new, members.removed, outgoing=members.voters)
 
     def with_server(servers: frozenset[int], kind: core.Membership) -> frozenset[int]:
         return servers | {change.server} if change.to is kind else servers

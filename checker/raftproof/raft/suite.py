@@ -102,7 +102,6 @@ SUITE = (
         Bounds(terms=1, compactions=2, heartbeats=1, candidates=S0_LEADS),
         (
             "A snapshot is installed",
-            "A suffix survives an installed snapshot",
             "AppendEntries reaches back behind a snapshot",
         ),
         also=(PROGRESS,),
@@ -112,6 +111,22 @@ SUITE = (
         Bounds(servers=2, terms=1, entries=0, changes=2, spares=1, learners=True, candidates=S0_LEADS),
         ("A leader removes itself", "A server is replaced"),
         also=(PROGRESS, AVAILABILITY),
+    ),
+    Exploration(
+        "flow control",
+        Bounds(servers=2, terms=1, entries=3, heartbeats=1, batch=1, candidates=S0_LEADS),
+        also=(PROGRESS,),
+    ),
+    Exploration("lost snapshots", Bounds(terms=1, entries=0, compactions=1, heartbeats=2, candidates=S0_LEADS)),
+    Exploration(
+        "joint consensus",
+        Bounds(servers=1, terms=1, entries=0, changes=2, spares=1, joint=True, learners=True, crashes=1),
+        ("Joint consensus ends",),
+        also=(PROGRESS, AVAILABILITY),
+    ),
+    Exploration(
+        "joint snapshots and reads",
+        Bounds(servers=2, terms=1, entries=0, changes=1, joint=True, compactions=1, reads=1, candidates=S0_LEADS),
     ),
     Exploration("PreVote", Bounds(entries=0, pre_vote=True, candidates=S0_THEN_S1), also=(PROGRESS, AVAILABILITY)),
     Exploration("PreVote with four", Bounds(servers=4, entries=0, pre_vote=True, candidates={1: 0, 2: 0})),
@@ -150,6 +165,16 @@ SUITE = (
         "learners and snapshots",
         Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True, compactions=1, candidates=S0_LEADS),
         also=(PROGRESS,),
+    ),
+    Exploration(
+        "joint elections",
+        Bounds(servers=2, entries=0, changes=1, spares=1, joint=True, candidates=S0_THEN_S1),
+        also=(PROGRESS,),
+    ),
+    Exploration(
+        "snapshots and pipelining",
+        Bounds(terms=1, entries=2, compactions=1, heartbeats=1, candidates=S0_LEADS),
+        ("A suffix survives an installed snapshot",),
     ),
     Exploration("three terms", Bounds(terms=3, candidates={1: 0, 2: 1, 3: 2}), also=(PROGRESS,)),
     Exploration(

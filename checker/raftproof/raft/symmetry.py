@@ -35,6 +35,7 @@ def permute_server(state: core.ServerState, permutation: Permutation) -> core.Se
         votes_granted=_renamed_set(state.votes_granted, permutation),
         next_index=_reordered(state.next_index, permutation),
         match_index=_reordered(state.match_index, permutation),
+        flow=_reordered(state.flow, permutation),
         acked_round=_reordered(state.acked_round, permutation),
         pending_reads=tuple(replace(read, origin=permutation[read.origin]) for read in state.pending_reads),
     )
@@ -77,6 +78,7 @@ def permute_configuration(
         voters=_renamed_set(configuration.voters, permutation),
         learners=_renamed_set(configuration.learners, permutation),
         removed=_renamed_set(configuration.removed, permutation),
+        outgoing=configuration.outgoing and _renamed_set(configuration.outgoing, permutation),
     )
 
 
@@ -90,6 +92,10 @@ def permute_message(message: Any, permutation: Permutation) -> Any:
             return replace(message, snapshot=permute_snapshot(snapshot, permutation))
         case core.ForwardedRequest(change=core.Change() as change) | core.ClientRequest(change=core.Change() as change):
             return replace(message, change=replace(change, server=permutation[change.server]))
+        case core.ForwardedRequest(change=(*sets,)) | core.ClientRequest(change=(*sets,)):
+            return replace(message, change=core.JointChange(*(_renamed_set(each, permutation) for each in sets)))
+        case core.HeartbeatTimeout(under_way):
+            return core.HeartbeatTimeout(tuple(sorted(permutation[server] for server in under_way)))
         case core.TransferLeadership(target):
             return core.TransferLeadership(permutation[target])
     return message
@@ -103,6 +109,6 @@ def _renamed_set(servers: frozenset[int], permutation: Permutation) -> frozenset
     return frozenset(permutation[server] for server in servers)
 
 
-def _reordered(values: tuple[int, ...], permutation: Permutation) -> tuple[int, ...]:
+def _reordered(values: tuple[Any, ...], permutation: Permutation) -> tuple[Any, ...]:
     """Move each server's item to the position of its new id; only leaders have items."""
     return tuple(values[permutation.index(new)] for new in range(len(values)))

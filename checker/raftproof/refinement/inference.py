@@ -21,12 +21,13 @@ from raftproof.refinement.steps import TraceState, TraceStep
 from raftspec import properties
 
 PRE_VOTES = (msg.PreVote, msg.PreVoteResponse)
-ABOUT_VOTES = (msg.RequestVote, msg.RequestVoteResponse, *PRE_VOTES)
+MAY_TELL_COMMIT = (msg.RequestVote, msg.RequestVoteResponse, *PRE_VOTES, msg.Other)
 FROM_LEADER = (msg.AppendEntries, msg.Heartbeat, msg.InstallSnapshot)
 
 
 Content = Append | int | None
-"""The content of a message besides its fields: its entries; for one about votes, the term of its sender."""
+"""The content of a message besides its fields: its entries; for one that may tell a committed entry, the
+term of its sender."""
 
 
 def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, log: Log) -> None:
@@ -44,7 +45,7 @@ def infer_actions(sequence: ActionSequence, step: TraceStep, content: Content, l
             sequence.count_acknowledgement(message.sender, message.term, message.index)
     if message is not None and isinstance(content, Append) and content.term == sequence.now.current_term:
         receive_append(sequence, step, message, content)
-    if isinstance(message, ABOUT_VOTES) and step.state.commit == message.commit > sequence.now.commit_index:
+    if isinstance(message, MAY_TELL_COMMIT) and step.state.commit == message.commit > sequence.now.commit_index:
         told = Fact("told", (message.commit, message.commit_term, content))
         sequence.take("LearnCommitted", told, i=message.commit, u=message.commit_term, t=content)
     if (sequence.now.candidate or sequence.now.leader) and step.state.role in ("follower", "pre-candidate"):
@@ -291,7 +292,9 @@ def content_of(message: msg.Message, sender: Server) -> Content:
             return Append(term, leader, log.term_at(commit), log.part(commit, commit), commit)
         case msg.InstallSnapshot(index=index):
             return Append(term, leader, 0, log.part(0, index), index)
-    return sender.current_term if isinstance(message, ABOUT_VOTES) else None
+        case msg.Other(commit=0):
+            return None  # with a term, equal messages would count as different ones
+    return sender.current_term if isinstance(message, MAY_TELL_COMMIT) else None
 
 
 def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
@@ -303,6 +306,9 @@ def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
     if not isinstance(message, (*PRE_VOTES, msg.Other)) and message.term != term:
         guard = "term of a refusal" if is_refusal(message) else "term of a message"
         sequence.differ(Refused("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard))
+    if isinstance(message, MAY_TELL_COMMIT) and (message.commit or message.commit_term):
+        sequence.take("TellCommitted", i=message.commit)
+        sequence.require_sent("TellCommitted", Fact("told", (message.commit, message.commit_term, term)))
     content = content_of(message, sequence.now)
     match message:
         case msg.RequestVote() | msg.RequestVoteResponse() | msg.PreVote() | msg.PreVoteResponse():
@@ -330,10 +336,6 @@ def check_vote_message(sequence: ActionSequence, message: Any) -> None:
     n = sequence.n
     term = message.term
     to = message.to
-    if message.commit or message.commit_term:
-        sequence.take("TellCommitted", i=message.commit)
-        told = Fact("told", (message.commit, message.commit_term, sequence.now.current_term))
-        sequence.require_sent("TellCommitted", told)
     match message:
         case msg.RequestVote():
             sequence.take("RequestVote")

@@ -170,9 +170,14 @@ class TimeoutNow(MessageBase, frozen=True, tag=True):
 
 
 class Other(MessageBase, frozen=True, tag=True):
-    """Any other message. Except for its term, it must have no effect that is impossible without it."""
+    """Any other message. Except for its term, it must have no effect that is impossible without it.
+
+    The exception is a committed entry that it tells: `commit` and `commit_term` as in RequestVote.
+    """
 
     what: str = ""
+    commit: Number = 0
+    commit_term: Number = 0
 
 
 Message = (

@@ -5,8 +5,8 @@ from collections.abc import Awaitable, Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
+from raftimpl.node.replica import Replica
 from raftimpl.store.errors import RequestError
-from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Range
 from raftimpl.store.store import Store
 from raftproof.conformance import judge_trace
@@ -63,18 +63,18 @@ def judge_files(folder: Path) -> Iterator[Finding]:
         yield Finding("history", str(history), history.verdict == "inconclusive")
 
 
-def store_findings(machines: Sequence[Machine], history: HistoryRecorder) -> Iterator[Finding]:
-    """Yield the differences between the servers' state machines after a run, then the lost writes and wrong reads."""
+def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Iterator[Finding]:
+    """Yield the differences between the servers' replicas after a run, then the lost writes and wrong reads."""
     compared: dict[str, Sequence[object]] = {
-        "hashes of the stores": [machine.store.hash() for machine in machines],
-        "revisions": [machine.store.revision for machine in machines],
-        "sessions": [sorted(machine.sessions.items()) for machine in machines],
+        "hashes of the stores": [replica.machine.store.hash() for replica in replicas],
+        "revisions": [replica.machine.store.revision for replica in replicas],
+        "sessions": [sorted(replica.sessions.items()) for replica in replicas],
     }
     for name, values in compared.items():
         if any(value != values[0] for value in values):
             yield Finding("stores", f"the {name} differ at the end: {values}")
-    if machines:
-        store = max(machines, key=lambda machine: machine.applied_index).store
+    if replicas:
+        store = max(replicas, key=lambda replica: replica.applied_index).machine.store
         yield from missing_writes(history.successful, store)
         yield from wrong_reads(history, store)
 

@@ -9,15 +9,17 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
+from raftimpl.node import Node
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.records import Member
+from raftimpl.node.replica import Replica, from_snapshot
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.transport.protocol import Handshake, PeerError
+from raftimpl.node.transport.tcp import TcpTransport
 from raftimpl.server.backend import NodeBackend
-from raftimpl.server.node.node import Node
 from raftimpl.server.process import Build
-from raftimpl.server.storage.data_dir import DataDir
-from raftimpl.server.transport.protocol import Handshake, PeerError
-from raftimpl.server.transport.tcp import TcpTransport
-from raftimpl.store.contents import Steps
-from raftimpl.store.machine import Machine, decode_batch, encode_batch, from_snapshot
-from raftimpl.store.requests import LeaseExpire, Member
+from raftimpl.steps import Steps
+from raftimpl.store.machine import StoreMachine
 from raftproof.errors import unknown_name
 from raftproof.raft.mutants import MUTANTS as CORE_MUTANTS
 from raftproof.raft.rules import split_name, variant_named
@@ -37,12 +39,12 @@ class ServerMutant(NamedTuple):
     def build(self) -> Build:
         """The classes of the server. With a wrong rule in the core, the server does not check itself."""
         if issubclass(self.broken, Raft):
-            return Build(raft=self.broken, node=UncheckedNode)
+            return Build(raft=self.broken, driver=UncheckedDriver)
         classes = [self.broken if issubclass(self.broken, correct) else correct for correct in Build()]
         return Build._make(classes)
 
 
-class ReordersOutputs(Node):
+class ReordersOutputs(Driver):
     """Some outputs are executed before earlier outputs are durable."""
 
     early: tuple[type[Output], ...] = ()
@@ -85,7 +87,7 @@ class SkipsSyncs(DataDir):
             await super().sync()
 
 
-class ForgetsVote(Node):
+class ForgetsVote(Driver):
     """A server forgets its vote when it restarts."""
 
     def __init__(self, *arguments: Any) -> None:
@@ -93,53 +95,49 @@ class ForgetsVote(Node):
         self.state = replace(self.state, voted_for=None)
 
 
-class ConfirmsReadsAtOnce(Node):
+class ConfirmsReadsAtOnce(Driver):
     """Linearizable reads are answered from the server's own state, without asking a quorum."""
 
     async def confirm_read(self) -> None:
         """Return without asking a quorum."""
 
 
-class RepeatsUnderNewNumber(Node):
+class RepeatsUnderNewNumber(Driver):
     """A batch that may have been lost is proposed again under a new number."""
 
     def _propose_again(self) -> None:
         writes = self._writes
-        if writes.command is not None:
-            writes._sequence += 1
-            batch = decode_batch(writes.command)
-            writes.command = encode_batch(
-                type(batch)(batch.origin, batch.incarnation, writes._sequence, batch.requests)
-            )
-        super()._propose_again()
+        for batch in reversed(writes.proposed):
+            writes._queued.extendleft(reversed(batch.writes))
+        writes.proposed.clear()
 
 
-class AcknowledgesProposals(Node):
+class AcknowledgesProposals(Driver):
     """A leader acknowledges writes as soon as it has proposed them."""
 
-    def _propose(self, command: bytes) -> None:
-        super()._propose(command)
+    def _propose(self, content: bytes) -> None:
+        super()._propose(content)
         if self.state.role is Role.LEADER:
-            guess = from_snapshot(self.machine.to_snapshot())
-            applied = guess.apply(guess.applied_index + 1, command)
+            guess = from_snapshot(self.replica.to_snapshot(), self.new_machine)
+            applied = guess.apply(guess.applied_index + 1, content)
             if applied is not None:
-                self._writes.on_applied(applied)
+                self._writes.on_applied(applied, content)
 
 
-class KeepsStoreAtSnapshot(Node):
+class KeepsStoreAtSnapshot(Driver):
     """A server that receives a snapshot keeps its old store."""
 
-    def _restore(self, snapshot: Snapshot, machine: Machine) -> Steps[None]:
-        machine.store = self.machine.store
-        yield from super()._restore(snapshot, machine)
+    def _restore(self, snapshot: Snapshot, replica: Replica) -> Steps[None]:
+        replica.machine.store = self.replica.machine.store
+        yield from super()._restore(snapshot, replica)
 
 
-class ForgetsSessionsAtSnapshot(Node):
+class ForgetsSessionsAtSnapshot(Driver):
     """A server that receives a snapshot forgets which batches are already applied."""
 
-    def _restore(self, snapshot: Snapshot, machine: Machine) -> Steps[None]:
-        yield from super()._restore(snapshot, machine)
-        machine.sessions.clear()
+    def _restore(self, snapshot: Snapshot, replica: Replica) -> Steps[None]:
+        yield from super()._restore(snapshot, replica)
+        replica.sessions.clear()
 
 
 class KeepsIncarnation(DataDir):
@@ -150,14 +148,14 @@ class KeepsIncarnation(DataDir):
         self.incarnation = 1
 
 
-class NeverEndsLeases(Node):
+class NeverEndsLeases(NodeBackend):
     """The leader never expires leases."""
 
-    async def _expire(self, request: LeaseExpire) -> None:
+    async def expire_leases(self) -> None:
         pass
 
 
-class NotifiesNoWatches(Node):
+class NotifiesNoWatches(Driver):
     """Watches are not notified of applied entries."""
 
     def _notify(self) -> None:
@@ -175,15 +173,15 @@ class ForgetsCommitIndex(DataDir):
         self.commit_index = 0
 
 
-class ListsRequestedRoles(NodeBackend):
+class ListsRequestedRoles(Node[StoreMachine]):
     """A new member is listed as a voter at once, but only promoted if it is less than a heartbeat behind."""
 
     def members(self) -> tuple[Member, ...]:
-        return tuple(self._node.roster.members.values())
+        return tuple(self.driver.roster.members.values())
 
-    async def promote_member(self, member: int) -> None:
-        read_s = await self._node.measure_read()
-        if read_s is not None and read_s < self._node.timing.heartbeat_interval:
+    async def promote_member(self, member: int | str) -> None:
+        read_s = await self.driver.measure_read()
+        if read_s is not None and read_s < self.driver.timing.heartbeat_interval:
             await super().promote_member(member)
 
 
@@ -199,10 +197,10 @@ class RefusesUnknownMembers(TcpTransport):
 class ObeysUncommittedRemoval(TcpTransport):
     """A server refuses a member as soon as its log has the removal, committed or not."""
 
-    node: Node
+    driver: Driver
 
     def _expected_sender(self, handshake: Handshake) -> Member:
-        removed = self.node.raft.configuration(self.node.state).removed
+        removed = self.driver.raft.configuration(self.driver.state).removed
         if handshake.sender in removed:
             raise PeerError(f"server {handshake.sender} was removed")
         return super()._expected_sender(handshake)
@@ -215,14 +213,14 @@ class AdmitsEmptyFolders(TcpTransport):
         return frozenset()
 
 
-class AppendsStaleChanges(Node):
+class AppendsStaleChanges(Driver):
     """The leader appends a change of members even if another one came first."""
 
     def _is_stale_change(self, input: Input) -> bool:
         return False
 
 
-class UncheckedNode(Node):
+class UncheckedDriver(Driver):
     """A server without its built-in checks, so that the checks of torture must find the bug."""
 
     require = staticmethod(lambda before, step: None)

@@ -181,7 +181,7 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
                 tasks.create_task(client(number).run(end))
         findings = [finding async for finding in recovery_findings(cluster, client(FINAL_CLIENT))]
     finally:
-        machines = await cluster.end()
+        replicas = await cluster.end()
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
     trace = list(merge_traces(parts, cluster.names[: plan.servers], " ".join(plan.command)))
     cluster.counts.update(count_events(trace))
@@ -192,7 +192,7 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
         seed=plan.seed,
         repeat=plan.command,
         folder=folder,
-        findings=[*cluster.findings, *findings, *store_findings(machines, history)],
+        findings=[*cluster.findings, *findings, *store_findings(replicas, history)],
         operations=history.functions,
         outcomes=history.outcomes,
         faults=Counter(fault.kind for fault in faults),

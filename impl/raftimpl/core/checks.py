@@ -110,7 +110,7 @@ def configuration_faults(configurations: list[Configuration | None]) -> Iterator
     """Yield the configurations without voters or with invalid server ids."""
     for configuration in filter(None, configurations):
         ids = configuration.members | configuration.removed
-        if not configuration.voters or min(ids) < 0 or max(ids) > MAX_SERVER_ID:
+        if not all(configuration.voter_sets) or min(ids) < 0 or max(ids) > MAX_SERVER_ID:
             yield f"{configuration!r} has no voters, or server ids that are not from 0 to {MAX_SERVER_ID}"
 
 

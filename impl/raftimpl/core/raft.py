@@ -3,14 +3,17 @@
 It has no clock, randomness or I/O. The driver (`raftimpl.server`, or the checker) keeps the state, gives inputs and
 executes outputs. Each decision of the protocol is a method. To try another rule, override its method in a subclass;
 the checker, the simulator and the cluster accept subclasses. `raftproof.raft.mutants` has many examples.
+
+How much a leader sends at a time is in `raftimpl.core.flow`, and the result of a change in `raftimpl.core.members`.
 """
 
-from collections.abc import Iterable
-from itertools import accumulate
+from collections.abc import Collection
 
 from msgspec.structs import replace
 
 from raftimpl.core.checks import MAX_SERVER_ID, check_input
+from raftimpl.core.flow import FlowControl, count_within
+from raftimpl.core.members import after_single_change, entering_joint, leaving_joint
 from raftimpl.core.types import (
     EMPTY_DISK,
     AppendEntries,
@@ -27,13 +30,14 @@ from raftimpl.core.types import (
     ElectionTimeout,
     Entries,
     Entry,
+    Flow,
     ForwardedRequest,
     HeartbeatTimeout,
     Input,
     InstallSnapshot,
     InvariantViolationError,
+    JointChange,
     Log,
-    Membership,
     Output,
     PendingRead,
     Persist,
@@ -67,7 +71,7 @@ MAX_SERVERS = 9
 MAX_APPEND_BYTES = 1 << 20
 
 
-class Raft:
+class Raft(FlowControl):
     """The protocol for a cluster that starts with `servers` voters; `spares` more can join. Instances are immutable.
 
     With `pre_vote`, a server starts an election only if it would win (thesis 9.6). An AppendEntries message has at most
@@ -111,7 +115,7 @@ class Raft:
         """
         check_input(state, self.configuration(state).voters, input)
         handled = self.handle(state, input)
-        after, answers = self.release_reads(handled.state)
+        after, answers = self.release_reads(self.after_sending(handled.state, handled.outputs))
         others = (*handled.outputs, *applied_outputs(state, after), *answers)
         return Step(after, self.order_outputs(self.durable_writes(state, after), others))
 
@@ -125,7 +129,7 @@ class Raft:
             case ReadRequest():
                 return self.handle_read_request(state, state.id, input)
             case HeartbeatTimeout():
-                return self.handle_heartbeat_timeout(state)
+                return self.handle_heartbeat_timeout(self.retrying_snapshots(state, input.snapshots_under_way))
             case ElectionTimeout():
                 return self.handle_election_timeout(state)
             case CheckQuorum():
@@ -185,10 +189,13 @@ class Raft:
         """Return the ids of the other members."""
         return tuple(sorted(self.configuration(state).members - {state.id}))
 
-    def is_quorum(self, state: ServerState, servers: Iterable[int]) -> bool:
-        """Whether some servers include a quorum of the voters. Learners do not count (thesis 4.2.1)."""
-        voters = self.configuration(state).voters
-        return len(voters.intersection(servers)) >= self.quorum(len(voters))
+    def is_quorum(self, state: ServerState, servers: Collection[int]) -> bool:
+        """Whether some servers include a quorum of the voters; in joint consensus, of the old and the new (section 6).
+
+        Learners do not count (thesis 4.2.1).
+        """
+        voter_sets = self.configuration(state).voter_sets
+        return all(len(voters.intersection(servers)) >= self.quorum(len(voters)) for voters in voter_sets)
 
     def quorum(self, voters: int) -> int:
         """Number of voters that elect a leader and commit an entry: a majority (section 5.2 and 5.3)."""
@@ -209,7 +216,7 @@ class Raft:
         The other voters may lack that entry, and then none of them could win.
         """
         committed = state.log.configuration_at(state.commit_index) or self.first_configuration
-        return state.id in self.configuration(state).voters | committed.voters
+        return state.id in self.configuration(state).all_voters | committed.all_voters
 
     def start_election(self, state: ServerState, is_transfer: bool = False) -> Step:
         """Increment the term, vote for itself, request the other votes (Figure 2, Candidates)."""
@@ -219,7 +226,7 @@ class Raft:
 
     def request_votes(self, candidate: ServerState, request: VoteRequest) -> Step:
         """Vote for itself, and request the votes of all other voters (section 5.2)."""
-        voters = self.configuration(candidate).voters
+        voters = self.configuration(candidate).all_voters
         requests = tuple(Send(peer, request) for peer in self.peers(candidate) if peer in voters)
         counted = self.count_vote(candidate, candidate.id)
         return Step(counted.state, (*requests, *counted.outputs, ResetElectionTimer()))
@@ -280,6 +287,7 @@ class Raft:
             leader,
             next_index=leader.next_index + (leader.log.last_index + 1,) * new,
             match_index=leader.match_index + (0,) * new,
+            flow=leader.flow + (Flow.PROBE,) * new,
             acked_round=leader.acked_round + (0,) * new,
         )
 
@@ -323,7 +331,7 @@ class Raft:
         """Forward a client's request to the leader, or refuse it if none is known (thesis 6.2)."""
         return Step(state, (Send(state.leader_id, request) if state.leader_id is not None else RefuseNoLeader(),))
 
-    def replicate(self, state: ServerState, command: bytes | None, change: Change | None = None) -> Step:
+    def replicate(self, state: ServerState, command: bytes | None, change: Change | JointChange | None = None) -> Step:
         """Append a command to the leader's log and send it to all followers (Figure 2, Leaders).
 
         If the configuration cannot change now, the request is ignored, and the driver repeats it.
@@ -333,7 +341,11 @@ class Raft:
             state = self.with_followers(state, self.number_of_ids(configuration))
         elif change:
             return Step(state)
-        log = self.appended_log(state, Entry(state.current_term, command, configuration))
+        return self.append(state, Entry(state.current_term, command, configuration))
+
+    def append(self, state: ServerState, entry: Entry) -> Step:
+        """Append an entry to the leader's log, and send it (Figure 2, Leaders)."""
+        log = self.appended_log(state, entry)
         leader = replace(state, log=log, match_index=with_item(state.match_index, state.id, log.last_index))
         return self.commit(leader)  # a single server is a quorum
 
@@ -342,24 +354,31 @@ class Raft:
         return state.log.extended((entry,))
 
     def handle_heartbeat_timeout(self, state: ServerState) -> Step:
-        """Send heartbeats. They also repeat entries that were lost (section 5.3)."""
-        return Step(state, self.broadcast(state)) if state.role is Role.LEADER else Step(state)
+        """Send heartbeats, which also reveal lost entries (section 5.3). Joint consensus ends here (section 6)."""
+        if state.role is not Role.LEADER:
+            return Step(state)
+        members = self.configuration(state)
+        if members.outgoing and self.may_change(state):
+            return self.append(state, Entry(state.current_term, None, leaving_joint(members)))
+        return Step(state, self.broadcast(state))
 
     def broadcast(self, leader: ServerState) -> tuple[Send, ...]:
-        """Send each follower the entries that it lacks, or a heartbeat (Figure 2, Leaders)."""
+        """Send each follower its next entries, or a heartbeat (Figure 2, Leaders)."""
         return tuple(self.send_append_or_snapshot(leader, peer) for peer in self.peers(leader))
 
     def send_append_or_snapshot(self, leader: ServerState, follower: int) -> Send:
-        """Send a follower the entries that it lacks; if they are compacted, send the snapshot (section 7)."""
+        """Send a follower its next entries, as flow control allows; if they are compacted, the snapshot (section 7)."""
         next_index = leader.next_index[follower]
         if self.needs_snapshot(leader.log, next_index):
-            return Send(follower, InstallSnapshot(leader.current_term, leader.log.snapshot, leader.read_round))
-        prev_log_term, entries = self.entries_from(leader.log, next_index, self.max_append_entries)
+            if leader.flow[follower] is not Flow.SNAPSHOT:
+                return Send(follower, InstallSnapshot(leader.current_term, leader.log.snapshot, leader.read_round))
+            next_index = leader.log.first_index  # a heartbeat, which is acknowledged once the snapshot is installed
+        prev_log_term, entries = self.entries_from(leader.log, next_index, self.entries_allowed(leader, follower))
         request = AppendEntries(
             term=leader.current_term,
             prev_log_index=next_index - 1,
             prev_log_term=prev_log_term,
-            entries=limited_bytes(entries, self.max_append_bytes),
+            entries=entries[: count_within(entries, self.max_append_bytes)],
             leader_commit=leader.commit_index,
             read_round=leader.read_round,
         )
@@ -465,16 +484,14 @@ class Raft:
                 f"of term {state.current_term}, ends at {state.log.last_index}"
             )
         match_index = self.advanced_match_index(state.match_index[follower], response.index)
-        if match_index == state.match_index[follower]:
+        if match_index == state.match_index[follower] and state.flow[follower] is Flow.REPLICATE:
             return Step(state)
-        leader = replace(
-            state,
-            match_index=with_item(state.match_index, follower, match_index),
-            next_index=with_item(state.next_index, follower, match_index + 1),
-        )
+        leader = replace(state, match_index=with_item(state.match_index, follower, match_index))
+        leader = self.replicating_to(leader, follower)
         if self.leader_commit_index(leader) != leader.commit_index:
             return self.commit(leader)
-        if match_index < leader.log.last_index:
+        lacks_commit_index = state.next_index[follower] <= leader.commit_index  # a heartbeat commits no later entry
+        if lacks_commit_index or leader.next_index[follower] <= leader.log.last_index:
             return Step(leader, (self.send_append_or_snapshot(leader, follower),))
         return Step(leader)
 
@@ -483,13 +500,14 @@ class Raft:
         return max(match_index, acknowledged)
 
     def commit(self, state: ServerState) -> Step:
-        """Commit the entries that a quorum has, and send all followers the entries that they lack (Figure 2, Leaders).
+        """Commit the entries that a quorum has, and send the followers their next entries (Figure 2, Leaders).
 
         A leader that is removed leads until that is committed, and does not count itself (thesis 4.2.2).
         """
         leader = replace(state, commit_index=self.leader_commit_index(state))
-        is_removed = state.id not in self.configuration(leader).voters and self.is_last_change_committed(leader)
-        return Step(self.step_down_in_term(leader) if is_removed else leader, self.broadcast(leader))
+        is_removed = state.id not in self.configuration(leader).all_voters and self.is_last_change_committed(leader)
+        sends = tuple(send for send in self.broadcast(leader) if not self.awaits_response(leader, send.to))
+        return Step(self.step_down_in_term(leader) if is_removed else leader, sends)
 
     def leader_commit_index(self, state: ServerState) -> int:
         """The highest index that a quorum has, if that entry is of the leader's own term (section 5.4.2).
@@ -501,26 +519,29 @@ class Raft:
         return held if advances else state.commit_index
 
     def index_held_by_quorum(self, state: ServerState) -> int:
-        """The highest index up to which a quorum has the leader's log (section 5.3)."""
-        voters = self.configuration(state).voters
-        return greatest_index_held_by(self.quorum(len(voters)), [state.match_index[voter] for voter in voters])
+        """The highest index up to which a quorum has the leader's log (section 5.3 and 6)."""
+        return min(
+            greatest_index_held_by(self.quorum(len(voters)), [state.match_index[voter] for voter in voters])
+            for voters in self.configuration(state).voter_sets
+        )
 
     def handle_rejection(self, state: ServerState, follower: int, response: AppendEntriesResponse) -> Step:
         """Try an earlier next_index (Figure 2, Leaders)."""
         if not self.counts_rejection(state, follower, response):
             return Step(state)
-        next_index = self.next_index_after_rejection(state, response)
-        leader = replace(state, next_index=with_item(state.next_index, follower, next_index))
+        leader = self.probing_from(state, follower, self.next_index_after_rejection(state, response))
         return Step(leader, (self.send_append_or_snapshot(leader, follower),))
 
     def counts_rejection(self, state: ServerState, follower: int, response: AppendEntriesResponse) -> bool:
-        """A rejection counts only if it answers the last request: for index next_index - 1 (section 5.3).
+        """A rejection counts only if it answers a message in flight, or the last probe (section 5.3).
 
         Up to match_index the logs are known to match, so a rejection there is old. Reacting to it would repeat the same
         entries without end. A response with index 0 only reports a newer term, and is also ignored.
         """
-        is_old = response.index <= state.match_index[follower]
-        return not is_old and response.index == state.next_index[follower] - 1
+        flow = state.flow[follower]
+        last_sent = state.next_index[follower] - 1
+        is_answer = response.index <= last_sent if flow is Flow.REPLICATE else response.index == last_sent
+        return is_answer and response.index > state.match_index[follower] and flow is not Flow.SNAPSHOT
 
     def next_index_after_rejection(self, state: ServerState, response: AppendEntriesResponse) -> int:
         """The index after the leader's last entry of the conflicting term (end of section 5.3).
@@ -574,32 +595,28 @@ class Raft:
             return log.compacted_to(snapshot)
         return Log((), snapshot)
 
-    # Membership changes (thesis, chapter 4)
+    # Membership changes (section 6; thesis, chapter 4)
 
-    def configuration_after(self, state: ServerState, change: Change | None) -> Configuration | None:
-        """The configuration after a change; None if there is none, or if it is not possible now (thesis 4.1).
+    def configuration_after(self, state: ServerState, change: Change | JointChange | None) -> Configuration | None:
+        """The configuration after a change; None if there is none, or if it is not possible now (thesis 4.1)."""
+        members = self.configuration(state)
+        if change is None or members.outgoing or not self.may_change(state):
+            return None
+        greatest_id = min(self.number_of_ids(members), MAX_SERVER_ID)
+        if isinstance(change, JointChange):
+            return entering_joint(members, change, greatest_id)
+        return after_single_change(members, change, greatest_id)
 
-        Servers only move from learner to voter to removed, so that a repeated request has no effect. The configuration
-        may stay the same: the command may change other data of a member, such as its address.
-        """
-        if change is None or not (self.is_last_change_committed(state) and self.has_committed_in_term(state)):
-            return None
-        members, server = self.configuration(state), frozenset((change.server,))
-        if change.to is Membership.REMOVED:
-            changed = Configuration(members.voters - server, members.learners - server, members.removed | server)
-            return changed if changed.voters and server <= members.members | members.removed else None
-        if server <= members.removed or not 0 <= change.server <= min(self.number_of_ids(members), MAX_SERVER_ID):
-            return None
-        if change.to is Membership.VOTER:
-            return Configuration(members.voters | server, members.learners - server, members.removed)
-        return Configuration(members.voters, members.learners | (server - members.voters), members.removed)
+    def may_change(self, state: ServerState) -> bool:
+        """Whether a leader may append the next configuration (thesis 4.1)."""
+        return self.is_last_change_committed(state) and self.has_committed_in_term(state)
 
     def number_of_ids(self, configuration: Configuration) -> int:
         """The number of server ids so far, those of removed servers and of spares included."""
         return max(self.id_count, 1 + max(configuration.members | configuration.removed))
 
     def is_last_change_committed(self, state: ServerState) -> bool:
-        """Only one voter changes at a time, so that any two quorums in use share a server (thesis 4.1)."""
+        """The configuration changes one step at a time, so that any two quorums in use share a server (thesis 4.1)."""
         return all(index <= state.commit_index for index in state.log.changes)
 
     def has_committed_in_term(self, state: ServerState) -> bool:
@@ -732,15 +749,6 @@ def applied_outputs(before: ServerState, after: ServerState) -> tuple[Output, ..
     first = max(before.commit_index + 1, after.log.first_index)
     last = min(after.commit_index, after.log.last_index)
     return (*restore, *(Apply(index, after.log.entry_at(index)) for index in range(first, last + 1)))
-
-
-def limited_bytes(entries: Entries, max_bytes: int) -> Entries:
-    """Return the first entries, with at most `max_bytes` bytes of commands in total, but at least one entry."""
-    if len(entries) < 2:
-        return entries
-    sizes = accumulate(len(entry.command or b"") for entry in entries)
-    fitting = next((count for count, size in enumerate(sizes) if size > max_bytes), len(entries))
-    return entries[: max(1, fitting)]
 
 
 def persist_change(log: Log, after: ServerState) -> Persist:

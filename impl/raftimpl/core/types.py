@@ -6,9 +6,11 @@ Understandable Consensus Algorithm", extended version), "thesis" to Ongaro's "Co
 """
 
 import enum
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
-from msgspec import Struct
+from msgspec import Struct, field
+
+T = TypeVar("T")
 
 
 class Value(Struct, frozen=True, cache_hash=True, forbid_unknown_fields=True):
@@ -36,21 +38,40 @@ class InvariantViolationError(RaftError):
 # The members of a cluster (thesis, chapter 4)
 
 
-class Configuration(Value, frozen=True):
+def no_servers() -> frozenset[int]:
+    """The default of a field that is always encoded. A constant default would be left out, but not an equal set."""
+    return frozenset()
+
+
+class Configuration(Value, frozen=True, omit_defaults=True):
     """The members of a cluster. Only voters elect leaders and commit entries.
 
     Learners receive entries until they have caught up (thesis 4.2.1). The id of a removed server is never used again: a
     server that returns under its id with an empty disk would have forgotten its vote and its entries.
+
+    In joint consensus (section 6), `voters` are the new voters and `outgoing` the old ones; otherwise it is None,
+    and is not encoded: earlier versions refuse unknown fields.
     """
 
     voters: frozenset[int]
-    learners: frozenset[int] = frozenset()
-    removed: frozenset[int] = frozenset()
+    learners: frozenset[int] = field(default_factory=no_servers)
+    removed: frozenset[int] = field(default_factory=no_servers)
+    outgoing: frozenset[int] | None = None
+
+    @property
+    def voter_sets(self) -> tuple[frozenset[int], ...]:
+        """A quorum has a majority of each of these sets."""
+        return (self.voters,) if self.outgoing is None else (self.voters, self.outgoing)
+
+    @property
+    def all_voters(self) -> frozenset[int]:
+        """The voters, with the outgoing ones."""
+        return self.voters if self.outgoing is None else self.voters | self.outgoing
 
     @property
     def members(self) -> frozenset[int]:
-        """The voters and the learners."""
-        return self.voters | self.learners
+        """All voters and the learners."""
+        return self.all_voters | self.learners
 
 
 class Membership(enum.Enum):
@@ -66,6 +87,16 @@ class Change(Value, frozen=True):
 
     server: int
     to: Membership
+
+
+class JointChange(NamedTuple):
+    """A change of any number of voters, by joint consensus (section 6): some become voters, and some are removed.
+
+    It is a tuple, so that decoders can tell it from a Change, which has no tag.
+    """
+
+    added: frozenset[int]
+    removed: frozenset[int]
 
 
 # The log (sections 5.3 and 7)
@@ -267,7 +298,7 @@ class ForwardedRequest(Value, frozen=True, tag=True):
 
     term: int
     command: bytes | None
-    change: Change | None = None
+    change: Change | JointChange | None = None
 
 
 class ReadIndexRequest(Value, frozen=True, tag=True):
@@ -302,6 +333,21 @@ class Role(enum.Enum):
     PRE_CANDIDATE = "pre-candidate"
     CANDIDATE = "candidate"
     LEADER = "leader"
+
+
+class Flow(enum.Enum):
+    """How a leader sends entries to a follower (thesis 10.2.2). In each state, it sends heartbeats.
+
+    - PROBE: it does not know where their logs match. It sends one message, from next_index on
+    - PROBE_SENT: it waits for the response
+    - REPLICATE: the logs match. It sends new entries at once, as long as few are in flight
+    - SNAPSHOT: it has sent its snapshot, and waits for the acknowledgement
+    """
+
+    PROBE = "probe"
+    PROBE_SENT = "probe-sent"
+    REPLICATE = "replicate"
+    SNAPSHOT = "snapshot"
 
 
 class DurableState(Value, frozen=True):
@@ -359,6 +405,7 @@ class ServerState(Value, frozen=True):
     # Volatile on leaders; the tuples have one item for each server id, and are empty on other servers
     next_index: tuple[int, ...] = ()  # 0 for the leader itself
     match_index: tuple[int, ...] = ()  # the last log index for the leader itself
+    flow: tuple[Flow, ...] = ()
     read_round: int = 0  # the last heartbeat round that a read has started
     acked_round: tuple[int, ...] = ()  # the last read_round that each server has answered in this term
     pending_reads: tuple[PendingRead, ...] = ()
@@ -376,8 +423,10 @@ class ElectionTimeout(Value, frozen=True, tag=True):
     """The server has not heard from a leader for an election timeout (section 5.2)."""
 
 
-class HeartbeatTimeout(Value, frozen=True, tag=True):
+class HeartbeatTimeout(Value, frozen=True, tag=True, omit_defaults=True):
     """It is time for heartbeats; only a leader reacts."""
+
+    snapshots_under_way: tuple[int, ...] = ()  # the servers to which the driver is still sending a snapshot
 
 
 class Receive(Value, frozen=True, tag=True):
@@ -392,7 +441,7 @@ class ClientRequest(Value, frozen=True, tag=True):
     """A client of this server requests to replicate a command, and perhaps to change the configuration."""
 
     command: bytes | None
-    change: Change | None = None  # if the configuration cannot change now, the request has no effect
+    change: Change | JointChange | None = None  # if the configuration cannot change now, the request has no effect
 
 
 class ReadRequest(Value, frozen=True, tag=True):
@@ -492,6 +541,6 @@ class Step(NamedTuple):
     outputs: tuple[Output, ...] = ()
 
 
-def with_item(values: tuple[int, ...], position: int, value: int) -> tuple[int, ...]:
+def with_item(values: tuple[T, ...], position: int, value: T) -> tuple[T, ...]:
     """Return `values` with the item at `position` replaced."""
     return (*values[:position], value, *values[position + 1 :])

@@ -24,11 +24,11 @@ from raftimpl.etcd.wire.connections import Connections
 from raftimpl.etcd.wire.gateway import JSON, Gateway
 from raftimpl.etcd.wire.grpc_calls import CALLS, CONTENT_TYPE, end_with_error, unknown_method
 from raftimpl.etcd.wire.http_server import HttpRequest, HttpResponse, PageRequest, plain
-from raftimpl.etcd.wire.listener import Address
-from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.http2.headers import Headers
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
+from raftimpl.net.listener import Address
+from raftimpl.net.tls import TlsFiles
 from raftimpl.store.errors import RequestError
 
 STOP_CHECK_S = 0.01

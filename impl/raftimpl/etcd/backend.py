@@ -5,7 +5,8 @@ from typing import NamedTuple, Protocol
 
 from prometheus_client import Histogram
 
-from raftimpl.store.requests import Member, Response, Write
+from raftimpl.node.records import Member
+from raftimpl.store.requests import Response, Write
 from raftimpl.store.store import Store
 
 

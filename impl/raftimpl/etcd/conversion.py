@@ -9,9 +9,9 @@ from msgspec.structs import asdict
 from raftimpl.etcd.proto import mvcc_pb2 as mvcc
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import MAX_NESTED_TXNS, nested_too_deep
+from raftimpl.steps import Steps
 from raftimpl.store import errors
 from raftimpl.store import requests as store
-from raftimpl.store.contents import Steps
 
 # Requests
 

@@ -2,7 +2,7 @@
 
 A figure of the Raft node reaches Prometheus through four files, and a new one needs a line in each:
 
-1. `server/node/node.py` counts it.
+1. `node/driver/driver.py` counts it, and `Node.status` returns it.
 2. `server/backend.py` copies it, in `measurements`.
 3. `etcd/backend.py` declares it, as a field of `Measurements`.
 4. This file gives it a name and a help text.

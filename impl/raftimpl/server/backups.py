@@ -8,12 +8,14 @@ from typing import BinaryIO
 
 from raftimpl.core.types import MalformedInputError
 from raftimpl.etcd.services.maintenance import PAGE_BYTES
-from raftimpl.server.config.options import ConfigurationError, ServerOptions, data_dir_of, members_of
-from raftimpl.server.storage.data_dir import RESTORED_INDEX, Members, restore_folder
-from raftimpl.server.storage.files import CHUNK_BYTES, SYSTEM_CALLS, SystemCalls
-from raftimpl.server.storage.snapshots import MAX_SNAPSHOT_BYTES
+from raftimpl.node.errors import ConfigurationError
+from raftimpl.node.replica import Replica
+from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members, restore_folder
+from raftimpl.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, SystemCalls
+from raftimpl.node.storage.snapshots import MAX_SNAPSHOT_BYTES
+from raftimpl.server.config.options import ServerOptions, data_dir_of, members_of
 from raftimpl.store.contents import Contents
-from raftimpl.store.machine import Machine
+from raftimpl.store.machine import StoreMachine
 from raftimpl.store.snapshots import FORMAT, End, SnapshotRecord, decode_frames, from_records
 from raftimpl.store.store import Store
 
@@ -114,8 +116,8 @@ def restore(
     if the folder already contains data.
     """
     members_of(options)  # raises for invalid options
-    machine = Machine()
-    machine.store = read_backup(file, skip_hash_check, bump_revision)
-    machine.applied_index = RESTORED_INDEX
-    members = restore_folder(data_dir_of(options), machine.to_snapshot(), partial(members_of, options), system)
-    return machine.store, members
+    replica = Replica(StoreMachine)
+    replica.machine.store = read_backup(file, skip_hash_check, bump_revision)
+    replica.applied_index = RESTORED_INDEX
+    members = restore_folder(data_dir_of(options), replica.to_snapshot(), partial(members_of, options), system)
+    return replica.machine.store, members

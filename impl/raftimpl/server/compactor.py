@@ -5,14 +5,19 @@ from collections import deque
 from contextlib import suppress
 from typing import NamedTuple
 
-from raftimpl.core.types import Role
-from raftimpl.server.config.limits import Retention
-from raftimpl.server.node.node import Node
-from raftimpl.store.errors import RequestError
+from raftimpl.node import Node, RequestFailedError
+from raftimpl.store.machine import StoreMachine
 from raftimpl.store.requests import Compact
 
 MIN_INTERVAL_S = 0.1
 MAX_INTERVAL_S = 300.0
+
+
+class Retention(NamedTuple):
+    """The history that automatic compaction keeps: a time or a number of revisions. With neither, it keeps all."""
+
+    seconds: float = 0
+    revisions: int = 0
 
 
 class Sample(NamedTuple):
@@ -22,7 +27,7 @@ class Sample(NamedTuple):
     revision: int
 
 
-async def compact_regularly(node: Node, retention: Retention) -> None:
+async def compact_regularly(node: Node[StoreMachine], retention: Retention) -> None:
     """Compact the history that is not retained, while this server leads.
 
     That happens ten times in the retained period, and at least every five minutes. Followers record their revisions
@@ -36,7 +41,7 @@ async def compact_regularly(node: Node, retention: Retention) -> None:
         samples.append(Sample(loop.time(), node.machine.store.revision))
         while samples and samples[0].time <= loop.time() - retention.seconds:
             oldest = samples.popleft().revision - retention.revisions
-        if node.state.role is Role.LEADER and oldest > max(1, node.machine.store.compact_revision):
-            with suppress(RequestError):  # a client was faster, or there is no quorum: the next round tries again
-                await node.write(Compact(oldest))
+        if node.leadership.is_leader and oldest > max(1, node.machine.store.compact_revision):
+            with suppress(RequestFailedError):  # there is no quorum: the next round tries again
+                await node.propose(Compact(oldest))
         await asyncio.sleep(interval_s)

@@ -10,15 +10,15 @@ uncommitted changes.
 
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Generator, Iterator
+from collections.abc import Iterator
 from heapq import merge
 from itertools import chain, islice
 from operator import attrgetter
-from typing import TypeVar
 
 import msgspec
 from sortedcontainers import SortedList
 
+from raftimpl.steps import Steps
 from raftimpl.store import errors
 from raftimpl.store.requests import Event, KeyValue
 
@@ -39,21 +39,6 @@ MAX_TTL_S = 9_000_000_000
 
 STEP = 200
 """Keys or revisions that one step looks at. A step takes at most about 0.2 ms."""
-
-Result = TypeVar("Result")
-
-Steps = Generator[None, None, Result]
-"""Work that can be interrupted at each yield."""
-
-
-def result_of(work: Steps[Result]) -> Result:
-    """Execute all steps without interruption, and return the result."""
-    while True:
-        try:
-            next(work)
-        except StopIteration as end:
-            return end.value  # type: ignore[no-any-return]
-
 
 mod_revision = attrgetter("kv.mod_revision")
 

@@ -45,6 +45,7 @@ def refusal(code: Code, text: str) -> partial[RequestError]:
 
 
 # Invalid requests
+invalid_request = refusal(Code.INVALID_ARGUMENT, "invalid request")
 empty_key = refusal(Code.INVALID_ARGUMENT, "key is not provided")
 value_provided = refusal(Code.INVALID_ARGUMENT, "value is provided")
 lease_provided = refusal(Code.INVALID_ARGUMENT, "lease is provided")

@@ -11,9 +11,10 @@ from math import inf
 from operator import attrgetter
 from typing import Any, NamedTuple
 
+from raftimpl.steps import Steps
 from raftimpl.store import errors
 from raftimpl.store import requests as api
-from raftimpl.store.contents import STEP, Contents, Steps
+from raftimpl.store.contents import STEP, Contents
 
 KEYS_PER_OPERATION = 30
 """An operation takes about as long as reading this number of keys."""

@@ -171,31 +171,6 @@ class Alarm(StoreMessage, frozen=True):
     is_active: bool
 
 
-class Member(StoreMessage, frozen=True):
-    """A member of the cluster. `number` is its id in the core; clients know its `id`, an unsigned 64-bit number.
-
-    A member that has never started has no name. `is_learner`: it remains a learner until a client promotes it.
-    That is the request of the operator; the role is in the core's configuration.
-    """
-
-    number: Annotated[int, msgspec.Meta(ge=0)]
-    id: Annotated[int, msgspec.Meta(ge=0)]
-    name: str
-    peer_urls: tuple[str, ...]
-    is_learner: bool = False
-
-
-class MemberChange(StoreMessage, frozen=True):
-    """The command of a log entry that changes the configuration: the member after the change.
-
-    `last_change` is the index of the last such entry that the sender has applied; `token` makes the request unique.
-    """
-
-    member: Member
-    last_change: int
-    token: int
-
-
 Operation = Range | Put | DeleteRange | Txn
 Write = Put | DeleteRange | Txn | Compact | LeaseGrant | LeaseRevoke | LeaseKeepAlive | LeaseExpire | Alarm
 

@@ -14,9 +14,10 @@ import msgspec
 
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import MalformedInputError
+from raftimpl.steps import Steps
 from raftimpl.store import errors
-from raftimpl.store.contents import FIRST_REVISION, NEVER_COMPACTED, Contents, Steps, size_of
-from raftimpl.store.requests import Event, Int64, KeyValue, Member
+from raftimpl.store.contents import FIRST_REVISION, NEVER_COMPACTED, Contents, size_of
+from raftimpl.store.requests import Event, Int64, KeyValue
 
 T = TypeVar("T")
 
@@ -30,22 +31,7 @@ PIECE_BYTES = 256 * 1024
 
 
 class SnapshotRecord(msgspec.Struct, frozen=True, array_like=True, tag=True):
-    """The base of the records in a snapshot. Their order is: sessions, a header, alarms, bases, changes, an end.
-
-    Snapshots of the store alone have no sessions.
-    """
-
-
-class Sessions(SnapshotRecord, frozen=True):
-    """The last applied index, and (origin, incarnation, sequence) of each server's last batch.
-
-    `members` are those that have changed since the cluster began, `last_change` is the index of the last change.
-    """
-
-    applied_index: int
-    sessions: tuple[tuple[int, int, int], ...]
-    members: tuple[Member, ...] = ()
-    last_change: int = 0
+    """The base of the records in a snapshot. Their order is: a header, alarms, bases, changes, an end."""
 
 
 class SnapshotHeader(SnapshotRecord, frozen=True, tag="Header"):
@@ -93,7 +79,7 @@ class End(SnapshotRecord, frozen=True):
     revision: int
 
 
-RECORDS: Any = Sessions | SnapshotHeader | Alarms | Base | Changes | End
+RECORDS: Any = SnapshotHeader | Alarms | Base | Changes | End
 decode_record: Callable[[bytes], SnapshotRecord] = decoder(RECORDS, "invalid snapshot")
 
 

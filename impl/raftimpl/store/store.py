@@ -6,9 +6,10 @@ It may be used by one thread only. Responses and snapshots never change afterwar
 from collections.abc import Sequence
 from typing import Any
 
+from raftimpl.steps import Steps, result_of
 from raftimpl.store import errors, operations
 from raftimpl.store.checks import added_bytes, check, is_read_only
-from raftimpl.store.contents import Contents, Lease, Steps, result_of
+from raftimpl.store.contents import Contents, Lease
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Event, Range, RangeResponse, Response, Txn, TxnResponse, Write
 from raftimpl.store.snapshots import StoreSnapshot

@@ -292,16 +292,16 @@ def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.Cap
     file = tmp_path / "deep" / f"states.{ending}"
     code, out, _ = run([*SMALL, "--mode", "exact", "--graph", str(file)], capsys)
     assert code == 0
-    assert "27 states (exact mode, symmetric ones once), 37 transitions" in out
-    assert out.endswith(f"\nThe state graph is in {file}: 27 states, 37 transitions.\n")
+    assert "19 states (exact mode, symmetric ones once), 22 transitions" in out
+    assert out.endswith(f"\nThe state graph is in {file}: 19 states, 22 transitions.\n")
     written = file.read_text()
     if ending == "graphml":
         graph = nx.parse_graphml(written, node_type=int, force_multigraph=True)
-        assert (len(graph), graph.number_of_edges()) == (27, 37)
+        assert (len(graph), graph.number_of_edges()) == (19, 22)
         assert graph.nodes[0]["process_1"] == "follower"
     else:
         assert written.startswith("digraph states {")
-        assert (written.count(" [label=") - 1, written.count(" -> ")) == (27 + 37, 37)
+        assert (written.count(" [label=") - 1, written.count(" -> ")) == (19 + 22, 22)
         assert '0 -> 1 [label="s0 has an election timeout"];' in written
 
 
@@ -311,7 +311,7 @@ def test_a_state_graph_without_symmetry_and_json_alone_on_stdout(
     file = tmp_path / "states.dot"
     arguments = ["--mode", "exact", "--no-symmetry", "--graph", str(file), "--json", "-"]
     document = json.loads(run([*SMALL, *arguments], capsys)[1])
-    assert file.read_text().count(" -> ") == document["transitions"] == 72
+    assert file.read_text().count(" -> ") == document["transitions"] == 42
 
 
 def test_the_state_graph_goes_on_where_a_violation_ends_the_exploration(
@@ -344,8 +344,8 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
         err,
     )
     small = [*SMALL, "--mode", "exact", "--graph", str(tmp_path / "states.dot")]
-    assert run([*small, "--graph-max-states", "26"], capsys)[0] == 2
-    assert run([*small, "--graph-max-states", "27"], capsys)[0] == 0
+    assert run([*small, "--graph-max-states", "18"], capsys)[0] == 2
+    assert run([*small, "--graph-max-states", "19"], capsys)[0] == 0
 
 
 def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

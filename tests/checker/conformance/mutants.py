@@ -14,6 +14,7 @@ NOT_ABOUT_SAFETY = {
             properties.NO_DISRUPTIVE_ELECTION,
             properties.DOES_AS_REQUESTED,
             properties.MESSAGES_KEEP_THEIR_LIMITS,
+            properties.FLOW_IS_CONTROLLED,
             properties.MATCH_INDEX_NEVER_GOES_BACK,
             properties.NEXT_INDEX_FOLLOWS_MATCH_INDEX,
             properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS,

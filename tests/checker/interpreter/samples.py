@@ -10,7 +10,7 @@ from functools import partial
 from itertools import accumulate, chain, dropwhile, filterfalse, islice, pairwise, starmap, takewhile
 from typing import NamedTuple
 
-from msgspec import Struct
+from msgspec import Struct, field
 from msgspec.structs import asdict, replace
 
 Numbers = tuple[int, ...]
@@ -561,6 +561,19 @@ def no_generator(a: int):
             yield
 
     return (a,)
+
+
+def _first_limit():
+    return LIMITS[0]
+
+
+class Bounded(Struct, frozen=True):
+    x: int
+    limit: int = field(default_factory=_first_limit)
+
+
+def default_factory(a: int):
+    return Bounded(a), Bounded(a, a)
 
 
 def long_range(a: int):

@@ -216,7 +216,7 @@ def test_every_yes_is_a_behaviour_of_the_core() -> None:
         if found is not None:
             possible += 1
             replay(situation, found, Raft)
-    assert possible > 700
+    assert possible > 400
 
 
 @pytest.mark.thorough

@@ -36,7 +36,7 @@ VIOLATED_BY = {mutant.violates: mutant.name for mutant in HARMFUL} | {
 SHORTEST = {
     "vote-for-whoever-asks-first": 8,
     "compare-index-only": 12,
-    "compare-term-only": 10,
+    "compare-term-only": 12,
     "step-down-clears-vote": 11,
     "count-old-votes": 7,
     "half-rounded-down": 2,
@@ -46,25 +46,25 @@ SHORTEST = {
     "send-before-persist": 7,
     "forget-log": 9,
     "commit-old-terms": 21,
-    "truncate-always": 10,
+    "truncate-always": 12,
     "heartbeat-truncates": 12,
     "overwrite-uncommitted": 4,
     "no-consistency-check": 11,
-    "count-old-refusals": 12,
-    "commit-beyond-match": 9,
+    "count-old-refusals": 16,
+    "commit-beyond-match": 7,
     "commit-goes-back": 7,
-    "match-goes-back": 8,
-    "last-term-of-no-entry": 11,
+    "match-goes-back": 9,
+    "last-term-of-no-entry": 13,
     "append-behind-snapshot": 9,
     "snapshot-one-too-late": 8,
     "snapshot-sets-term": 13,
-    "snapshot-drops-suffix": 14,
+    "snapshot-drops-suffix": 18,
     "install-stale-snapshot": 13,
     "compact-uncommitted": 7,
     "forget-snapshot": 8,
     "step-aside-clears-vote": 4,
     "read-before-own-commit": 11,
-    "late-heartbeat-confirms": 13,
+    "late-heartbeat-confirms": 15,
     "read-without-confirming": 12,
     "change-while-pending": 10,
     "change-before-own-commit": 18,
@@ -89,16 +89,27 @@ SHORTEST = {
     "campaigning-leader-sends-heartbeats": 4,
     "isolated-leader-stays": 4,
     "old-term-confirms-read": 11,
-    "unlimited-batch": 4,
-    "reject-behind-snapshot": 10,
+    "unlimited-batch": 7,
+    "reject-behind-snapshot": 14,
     "learner-read-stays-at-leader": 2,
     "stickiness-blocks-transfer": 0,
     "follows-only-its-candidate": 1,
     "pipeline-undoes-backoff": 4,
+    "joint-election-by-union": 12,
+    "joint-commit-by-new-voters": 9,
+    "leave-joint-early": 10,
+    "new-leader-stays-joint": 6,
+    "outgoing-voter-abstains": 3,
+    "repeat-unacknowledged": 4,
+    "full-window-leaks": 8,
+    "snapshot-at-every-heartbeat": 8,
+    "lost-snapshot-is-never-repeated": 7,
+    "heartbeat-ends-no-probe": 3,
 }
 """Exact mode's counterexamples, which are shortest. Covering mode's may be longer by a fifth at most.
 
-Those of change-before-own-commit and snapshot-keeps-old-members are covering mode's: exact mode was not tried.
+Those of change-before-own-commit, snapshot-keeps-old-members, snapshot-drops-suffix and late-heartbeat-confirms are
+covering mode's: exact mode was not tried.
 """
 
 LONG = {
@@ -115,6 +126,7 @@ SLOW = {
     "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
     "install-stale-snapshot", "last-term-of-no-entry", "late-heartbeat-confirms", "no-consistency-check",
     "persist-vote-later", "read-before-own-commit", "snapshot-drops-suffix", "step-down-clears-vote", "truncate-always",
+    "joint-election-by-union", "leave-joint-early",
 }  # fmt: skip
 """They take most of the time of all; others violate the same properties."""
 

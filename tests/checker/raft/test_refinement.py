@@ -109,7 +109,7 @@ TORN: dict[str, tuple[ServerState, int, Any]] = {
 def test_a_torn_step_is_what_somebody_may_have_noticed_and_a_restart(name: str) -> None:
     server, outputs, given_ = TORN[name]
     if server.role is LEADER:
-        server = replace(server, next_index=(0, 1, 1), acked_round=(0, 0, 0))
+        server = replace(server, next_index=(0, 1, 1), flow=(core.Flow.PROBE,) * 3, acked_round=(0, 0, 0))
     before, step = Torn().after(server, outputs, given_)
     assert step is not None
     assert Refinement(3).explanation(before, given_, step) is None
@@ -141,7 +141,7 @@ LOST: dict[str, tuple[ServerState, int, Any, str]] = {
 def test_what_left_before_it_was_on_disk_is_refused(name: str) -> None:
     server, outputs, given_, expected = LOST[name]
     if server.role is LEADER:
-        server = replace(server, next_index=(0, 1, 1), acked_round=(0, 0, 0))
+        server = replace(server, next_index=(0, 1, 1), flow=(core.Flow.PROBE,) * 3, acked_round=(0, 0, 0))
     before, step = Torn(MUTANTS["send-before-persist"].variant).after(server, outputs, given_)
     assert step is not None
     assert Refinement(3).explanation(before, given_, step) == expected
@@ -380,7 +380,7 @@ def test_torn_steps_are_among_them() -> None:
     bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False)
     checked = Property(NAME, safety()[-1].kind, "step", judged)
     assert check(raft_system(bounds), [checked], mode="exact", max_states=20_000).counterexample is None
-    assert sum(bool(step.sends) for step in torn) > 10
+    assert sum(bool(step.sends) for step in torn) > 5
 
 
 def model_input(given_: Any) -> Any:

@@ -12,5 +12,5 @@ BOUNDS = Bounds(servers=3, terms=2, crashes=1)
 def lost_entry() -> Counterexample:
     """The counterexample of the README."""
     explorer = RaftExplorer(BOUNDS, WRONG_VOTE)
-    transitions = explorer.cursor("0i1.m0.m2.m4.m5.1i1.m9.m10").behaviour.transitions
+    transitions = explorer.cursor("0i1.m0.m2.m4.m5.1i1.m8.m9").behaviour.transitions
     return counterexample(explorer.semantics, "Leader Completeness", [each.event for each in transitions])

@@ -101,13 +101,13 @@ def test_elect_commit_go_back_branch_and_reload(page: Page, url: str) -> None:
     click(page, *ELECTION)
     assert "BecomeLeader (section 5.2)" in page.inner_text("#actions")
     assert page.locator("#servers mark").all_inner_texts() == ["leader"]
-    click(page, "write w1", "s2 stores entries 1 to 2", "commits entries 1 to 2")
+    click(page, "write w1", "s2 stores entry 1", "commits entry 1", "s2 stores entry 2", "commits entry 2")
     committed = page.locator(".moved .committed")
     address = page.url
     expect(committed).to_have_count(2)
     assert_fits(page, "explorer")
     page.get_by_label("Back").click()
-    expect(committed).to_have_count(0)
+    expect(committed).to_have_count(1)
     click(page, "s0 crashes")
     page.locator("#branches a").click()
     expect(page).to_have_url(address)
@@ -189,7 +189,7 @@ def test_five_servers_with_thirty_messages_fit(page: Page) -> None:
     with served("--servers 5 --terms 3 --entries 2") as large:
         page.goto(large)
         click(page, *ELECTION[:2], "s2 votes", "s0 gets a vote", "s0 becomes leader", "write w1", "write w2")
-        click(page, "s3 starts", "s4 starts", "s4 starts", "s1 starts")
+        click(page, "s3 starts", "s4 starts", "s4 starts", "s1 starts", "s2 starts", "s3 starts")
         assert page.inner_text("#messages summary") == "30 messages in flight"
         assert_fits(page, "five-servers")
 

@@ -8,7 +8,7 @@ import pytest
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import ElectionTimeout, HeartbeatTimeout, Input, Receive, RequestVote, ServerState, durable
-from raftimpl.server.node.recorder import Recorder, open_recorder
+from raftimpl.node.driver.recorder import Recorder, open_recorder
 from raftimpl.trace import text_of
 from raftproof.conformance import judge_trace
 from raftproof.torture.trace_merge import merge_traces

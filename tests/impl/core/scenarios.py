@@ -5,12 +5,13 @@ A file is a text with comments (#), commands (> ...) and, below each command, it
     cluster N [batch=B] [spares=M] [pre_vote=1]
                              a new cluster of N servers; M more can join
     timeout S                an election timeout at server S (s0, s1, ...)
-    heartbeat S              a heartbeat timeout
+    heartbeat S [T ...]      a heartbeat timeout, while snapshots to the servers T are under way
     write S TEXT             a client asks S to replicate TEXT
     read S NUMBER            a client asks S for a linearizable read
     crash S                  S crashes and restarts from its disk
     compact S INDEX          S saves its state machine as it was after the entry at INDEX, and drops the log up to there
     change S T KIND          a client asks S to make T a voter or a learner, or to let it be removed
+    exchange S A R           a client asks S to add the voters A and remove R, by joint consensus: s3,s4 s0,s1
     transfer S T             S, if it leads, shall hand leadership over to T
     quorum-timeout S         S, if it leads, has heard from no quorum for an election timeout
     deliver A B              the oldest message from A to B arrives
@@ -99,11 +100,12 @@ class Runner:
         self.commands: dict[str, Callable[..., Iterator[str]]] = {
             "cluster": self.new_cluster,
             "timeout": lambda s: self.cluster.input(server(s), core.ElectionTimeout()),
-            "heartbeat": lambda s: self.cluster.input(server(s), core.HeartbeatTimeout()),
+            "heartbeat": lambda s, *to: self.cluster.input(server(s), core.HeartbeatTimeout(tuple(map(server, to)))),
             "write": lambda s, text: self.cluster.input(server(s), core.ClientRequest(text.encode())),
             "read": lambda s, number: self.cluster.input(server(s), core.ReadRequest(int(number))),
             "compact": self.compact,
             "change": self.change,
+            "exchange": self.exchange,
             "transfer": lambda s, t: self.cluster.input(server(s), core.TransferLeadership(server(t))),
             "quorum-timeout": lambda s: self.cluster.input(server(s), core.CheckQuorum()),
             "crash": lambda s: self.cluster.input(server(s), Crash()),
@@ -126,6 +128,10 @@ class Runner:
 
     def change(self, name: str, member: str, kind: str) -> Iterator[str]:
         change = core.Change(server(member), core.Membership(kind))
+        yield from self.cluster.input(server(name), core.ClientRequest(None, change))
+
+    def exchange(self, name: str, *groups: str) -> Iterator[str]:
+        change = core.JointChange(*(frozenset(map(server, group.split(","))) for group in groups))
         yield from self.cluster.input(server(name), core.ClientRequest(None, change))
 
     def compact(self, name: str, index: str) -> Iterator[str]:

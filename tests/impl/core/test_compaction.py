@@ -92,7 +92,7 @@ class Twins:
     def take(self, server: int, input: Any, plain_input: Any = None) -> None:
         """Take a step on both, and compare."""
         before = self.compacting[server]
-        plain_before = self.plain[server]
+        plain_before = replace(self.plain[server], next_index=before.next_index, flow=before.flow)
         taken = CLUSTER.step(before, input)
         plainly = CLUSTER.step(plain_before, plain_input or input)
         require_invariants(before, taken)
@@ -102,8 +102,12 @@ class Twins:
         assert rest_of(taken) == rest_of(plainly)
         sent = sends(taken)
         plainly_sent = sends(plainly)
-        assert [to for to, _ in sent] == [to for to, _ in plainly_sent]
-        for (_, message), (_, plain) in zip(sent, plainly_sent, strict=True):
+        # Flow control treats a follower differently if it may need the snapshot.
+        behind = {to for to, match in enumerate(taken.state.match_index) if match < taken.state.log.first_index - 1}
+        differing = behind & ({to for to, _ in sent} ^ {to for to, _ in plainly_sent})
+        compared = [[(to, message) for to, message in each if to not in differing] for each in (sent, plainly_sent)]
+        for (to, message), (plain_to, plain) in zip(*compared, strict=True):
+            assert to == plain_to
             assert_says_the_same(message, plain, plainly.state)
         self.compacting[server], self.plain[server] = taken.state, plainly.state
         for output in taken.outputs:
@@ -144,8 +148,8 @@ class Twins:
 
 
 def in_plain_words(state: ServerState) -> ServerState:
-    """A server without what compaction may change: how the log is kept, and where a leader tries next."""
-    return replace(state, log=Log(whole(state.log)), next_index=())
+    """A server without what compaction may change: how the log is kept, and what a leader sends next."""
+    return replace(state, log=Log(whole(state.log)), next_index=(), flow=())
 
 
 def applied(before: ServerState, taken: Step) -> Entries:
@@ -260,7 +264,7 @@ def test_a_cluster_that_compacts_does_what_one_does_that_does_not(begun: Schedul
 def test_a_snapshot_is_sent_in_such_a_schedule() -> None:
     twins = Twins()
     schedule = [
-        ("elect", 0, 3), ("write", 0, 1), ("settle", 2, 0), ("compact", 0, 2), ("heartbeat", 0, 1), ("settle", 3, 0),
+        ("elect", 0, 3), ("write", 0, 1), ("settle", 2, 0), ("compact", 0, 2), ("lose", 0, 0), ("settle", 3, 0),
         ("compact", 2, 1), ("write", 0, 2), ("settle", 2, 0), ("compact", 1, 3), ("transfer", 0, 1), ("settle", 2, 0),
         ("write", 1, 3), ("settle", 3, 0), ("read", 1, 1), ("settle", 3, 0),
     ]  # fmt: skip

@@ -32,7 +32,7 @@ from raftimpl.core.types import (
     TransferLeadership,
     durable,
 )
-from raftimpl.server.transport.protocol import ClockedMessage, decode_message
+from raftimpl.node.transport.protocol import ClockedMessage, decode_message
 from raftproof.raft.symmetry import permute_disk, permute_server
 from tests.impl.core import strategies as s
 

@@ -13,7 +13,7 @@ from google.protobuf.message import Message
 
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.wire.tls import TlsFiles
+from raftimpl.net.tls import TlsFiles
 from tests.impl.etcd.local_backend import LocalBackend
 
 RESPONSES = {

@@ -6,14 +6,15 @@ from contextlib import suppress
 from random import Random
 
 from raftimpl.core.types import Role
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.records import Member
 from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.node.node import Node
 from raftimpl.server.process import Build
-from raftimpl.store.requests import Member, Put
+from raftimpl.store.requests import Put
 from raftproof.torture.simulated.network import VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.server import LIMITS, VirtualServer, founder_options, options_for
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
-from tests.impl.server.node.cluster import in_virtual_time
+from tests.impl.node.driver.cluster import in_virtual_time
 from tests.impl.store.helpers import all_at
 
 
@@ -36,14 +37,14 @@ class Machines(dict[int, VirtualServer]):
             await self.put(number)
         await self.lead(0)
 
-    def node(self, number: int) -> Node:
-        return self[number].latest.node
+    def node(self, number: int) -> Driver:
+        return self[number].latest.driver
 
     def id(self, number: int) -> int:
         return self[number].latest.backend.member_id
 
     def stored_keys(self, number: int) -> set[bytes]:
-        return {kv.key for kv in all_at(self.node(number).machine.store)}
+        return {kv.key for kv in all_at(self.node(number).replica.machine.store)}
 
     def voters(self, listed_by: int) -> set[int]:
         return {member.number for member in self[listed_by].latest.backend.members() if not member.is_learner}

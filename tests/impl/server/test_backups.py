@@ -16,18 +16,18 @@ from msgspec.structs import replace
 
 from raftimpl.core.types import DurableState, Log, MalformedInputError, Snapshot
 from raftimpl.etcd.services.maintenance import snapshot_of
+from raftimpl.node.errors import ConfigurationError, DiskError
+from raftimpl.node.replica import Replica
+from raftimpl.node.storage.data_dir import DataDir, restore_folder
 from raftimpl.server.backups import read_backup, restore
-from raftimpl.server.config.options import ConfigurationError, ServerOptions, configuration_of
-from raftimpl.server.errors import DiskError
-from raftimpl.server.node.snapshotter import load_machine
-from raftimpl.server.storage.data_dir import DataDir, restore_folder
+from raftimpl.server.config.options import ServerOptions, configuration_of
 from raftimpl.store.errors import RequestError
-from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Compact, DeleteRange, LeaseGrant, Put
 from raftimpl.store.store import Store
 from raftproof.cli.main import main
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
-from tests.impl.server.storage.folders import members, opened
+from tests.impl.node.replicas import load_replica
+from tests.impl.node.storage.folders import members, opened
 from tests.impl.store import helpers
 from tests.impl.store.helpers import ask, store_after
 from tests.impl.store.random_requests import RandomRequests
@@ -57,7 +57,7 @@ def backup(tmp_path: Path) -> Path:
     return path
 
 
-def restored(backup: Path, options: ServerOptions, bump_revision: int = 0) -> Machine:
+def restored(backup: Path, options: ServerOptions, bump_revision: int = 0) -> Replica:
     """Restore a backup; return the state machine with which the server starts."""
     with backup.open("rb") as file:
         restore(file, options, bump_revision=bump_revision)
@@ -66,7 +66,7 @@ def restored(backup: Path, options: ServerOptions, bump_revision: int = 0) -> Ma
     try:
         name = folder.durable.log.snapshot.content
         assert folder.durable == DurableState(1, None, Log((), Snapshot(1, 1, name)))
-        return load_machine(name, folder.read_snapshot(name))
+        return load_replica(name, folder.read_snapshot(name))
     finally:
         folder.close()
 
@@ -82,9 +82,9 @@ def test_a_restored_server_has_the_same_store_and_no_sessions(tmp_path: Path, se
     for _ in range(300):
         ask(store, requests.request())
     (tmp_path / "backup").write_bytes(saved(store))
-    machine = restored(tmp_path / "backup", options_for(tmp_path))
-    assert helpers.snapshot_of(machine.store) == helpers.snapshot_of(store)
-    assert (machine.applied_index, machine.sessions) == (1, {})
+    replica = restored(tmp_path / "backup", options_for(tmp_path))
+    assert helpers.snapshot_of(replica.machine.store) == helpers.snapshot_of(store)
+    assert (replica.applied_index, replica.sessions) == (1, {})
 
 
 def test_the_ids_differ_from_those_of_the_old_cluster(backup: Path, tmp_path: Path) -> None:
@@ -102,7 +102,7 @@ def test_the_ids_differ_from_those_of_the_old_cluster(backup: Path, tmp_path: Pa
 
 
 def test_a_later_revision_hides_the_old_ones(backup: Path, tmp_path: Path) -> None:
-    store = restored(backup, options_for(tmp_path), bump_revision=1000).store
+    store = restored(backup, options_for(tmp_path), bump_revision=1000).machine.store
     assert store.revision == store.compact_revision == EXAMPLE.revision + 1000
     assert helpers.all_at(store) == helpers.all_at(EXAMPLE)
     assert store.lease(7) == EXAMPLE.lease(7)

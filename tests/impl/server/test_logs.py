@@ -8,7 +8,7 @@ from io import StringIO
 import pytest
 import structlog
 
-from raftimpl.server.logs import configure, logger
+from raftimpl.logs import configure, logger
 
 
 @pytest.fixture(autouse=True)

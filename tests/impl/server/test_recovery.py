@@ -7,17 +7,17 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from raftimpl.server.errors import DiskError, RemovedError
-from raftimpl.server.storage.commit_file import encode_index
-from raftimpl.server.storage.files import Files
-from raftimpl.server.storage.snapshots import Snapshots
+from raftimpl.node.errors import DiskError, RemovedError
+from raftimpl.node.storage.commit_file import encode_index
+from raftimpl.node.storage.files import Files
+from raftimpl.node.storage.snapshots import Snapshots
 from raftproof.cli.main import main
 from raftproof.torture.simulated.disasters import save_snapshot
 from raftproof.torture.simulated.disk import VirtualDisk
 from raftproof.torture.simulated.server import TIMING, founder_options, options_for
 from raftproof.torture.workload import RefusedError
+from tests.impl.node.storage.folders import opened
 from tests.impl.server.machines import Machines, on_machines, until
-from tests.impl.server.storage.folders import opened
 from tests.system.cluster.processes import running
 
 
@@ -29,7 +29,7 @@ def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
         server = cluster[1]
         for number in range(10):
             await cluster.put(1, b"%d" % number)
-            revision = cluster.node(1).machine.store.revision
+            revision = cluster.node(1).replica.machine.store.revision
             cluster.isolate(1)
             if end == "kill":
                 server.kill()
@@ -42,7 +42,7 @@ def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
                 server.lose_power()
             server.start()
             await until(lambda: server.is_serving)
-            assert cluster.node(1).machine.store.revision == revision
+            assert cluster.node(1).replica.machine.store.revision == revision
             cluster.network.heal()
 
     scenario()
@@ -166,7 +166,7 @@ async def test_a_forced_cluster_forgets_the_servers_that_it_has_met(cluster: Mac
 
 
 def test_removing_a_snapshot_harms_no_hard_link_and_no_reader(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftimpl.server.storage.files.FREED_BYTES", 10)
+    monkeypatch.setattr("raftimpl.node.storage.files.FREED_BYTES", 10)
     snapshots = Snapshots(Files(), tmp_path)
     linked, read, _, latest = (snapshots.save(index, iter([bytes(100)])) for index in range(4))
     (tmp_path / "copy").hardlink_to(snapshots.path(linked))

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
+from raftimpl.steps import Steps, result_of
 from raftimpl.store import contents, errors, operations
-from raftimpl.store.contents import Steps, result_of
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import (
     Compact,

@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 
-from tests.impl.server.storage.test_killed import DAMAGES
+from tests.impl.node.storage.test_killed import DAMAGES
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running
 
 KILLS = int(os.environ.get("KILLS", "5"))

@@ -12,18 +12,19 @@ from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
-from raftimpl.server.config.limits import Limits
-from raftimpl.server.errors import RemovedError
-from raftimpl.server.storage.data_dir import DataDir
-from raftimpl.server.transport.dialer import valid_urls
-from raftimpl.store.requests import Member, MemberChange, Put
+from raftimpl.node.errors import RemovedError
+from raftimpl.node.limits import Limits
+from raftimpl.node.records import Member, MemberChange
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.transport.dialer import valid_urls
+from raftimpl.store.requests import Put
 from raftproof.torture.processes.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from raftproof.torture.simulated.server import moved, options_for
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
+from tests.impl.node.driver.cluster import in_virtual_time, nodes
 from tests.impl.server.machines import Machines, on_machines, until
-from tests.impl.server.node.cluster import in_virtual_time, nodes
 from tests.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, running
 
 
@@ -164,7 +165,7 @@ async def test_concurrent_changes_are_decided_one_after_the_other(cluster: Machi
 async def test_a_delayed_request_is_dropped_after_another_change(cluster: Machines) -> None:
     await cluster.found(3)
     leader = cluster.node(0)
-    delayed = ENCODER.encode(MemberChange(leader.roster.members[1], leader.machine.last_change, 7))
+    delayed = ENCODER.encode(MemberChange(leader.roster.members[1], leader.replica.last_change, 7))
     await cluster.remove(2)
     leader.receive(1, ForwardedRequest(leader.state.current_term, delayed, Change(1, Membership.REMOVED)))
     await cluster.put(0)

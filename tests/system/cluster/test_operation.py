@@ -16,18 +16,17 @@ import pytest
 
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.server import process
-from raftimpl.server.compactor import compact_regularly
+from raftimpl.server.compactor import Retention, compact_regularly
 from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, lookup
-from raftimpl.server.config.limits import Retention
 from raftimpl.server.config.options import ServerConfiguration, ServerOptions
 from raftimpl.store import errors
-from raftimpl.store.machine import Machine, from_snapshot
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
 from raftproof.cli.main import main
 from raftproof.torture.processes.launcher import launch
 from raftproof.torture.processes.ports import free_ports
-from tests.impl.server.node.cluster import in_virtual_time, nodes
-from tests.impl.server.transport.test_tls import certificates, signed
+from tests.impl.node.driver.cluster import in_virtual_time, nodes
+from tests.impl.node.replicas import from_snapshot, new_replica
+from tests.impl.node.transport.test_tls import certificates, signed
 from tests.support import toolchains
 from tests.system.cluster.processes import GatewayError, Running, encoded, running
 
@@ -179,9 +178,9 @@ def test_the_limits_of_requests_are_options(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("write", [Put(b"a"), LeaseGrant(1, 5), Txn(failure=(Txn(success=(Put(b"a"),)),))])
 def test_an_alarm_survives_a_snapshot(write: Any) -> None:
-    machine = Machine()
-    machine.store.apply(Alarm(2**64 - 1, is_active=True))
-    store = from_snapshot(machine.to_snapshot()).store
+    replica = new_replica()
+    replica.machine.store.apply(Alarm(2**64 - 1, is_active=True))
+    store = from_snapshot(replica.to_snapshot()).machine.store
     with pytest.raises(errors.RequestError, match="space exceeded"):
         store.apply(write)
     store.apply(Txn(success=(DeleteRange(b"a"),)))
@@ -198,8 +197,8 @@ def test_automatic_compaction_keeps_the_retained_history_and_little_more(
     async def scenario() -> None:
         async with nodes(1) as world:
             leader = await world.leader()
-            compactor = asyncio.create_task(compact_regularly(leader, retention))
-            store = leader.machine.store
+            compactor = asyncio.create_task(compact_regularly(leader.backend.node, retention))
+            store = leader.replica.machine.store
             for _ in range(55):
                 await asyncio.sleep(1)
                 await leader.write(Put(b"a"))

@@ -22,16 +22,18 @@ from raftimpl.core.types import (
     RequestVoteResponse,
     Snapshot,
 )
-from raftimpl.server.config.options import ServerOptions, id_of
-from raftimpl.server.node.node import Node
-from raftimpl.server.storage.data_dir import DataDir, Members
-from raftimpl.server.storage.snapshots import snapshot_name
-from raftimpl.server.transport.dialer import Dialer
-from raftimpl.server.transport.protocol import VERSION, Handshake, decode_answer, read_frame, write_frame
-from raftimpl.server.transport.tcp import TcpTransport
-from raftimpl.store.machine import Batch, Machine, encode_batch
-from raftimpl.store.requests import Member, MemberChange, Put
-from tests.impl.server.storage.folders import roster_of
+from raftimpl.node.configuration import id_of
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.records import Batch, Member, MemberChange
+from raftimpl.node.storage.data_dir import DataDir, Members
+from raftimpl.node.storage.snapshots import snapshot_name
+from raftimpl.node.transport.dialer import Dialer
+from raftimpl.node.transport.protocol import VERSION, Handshake, decode_answer, read_frame, write_frame
+from raftimpl.node.transport.tcp import TcpTransport
+from raftimpl.server.config.options import ServerOptions
+from raftimpl.store.requests import Put
+from tests.impl.node.replicas import encode_batch, new_replica
+from tests.impl.node.storage.folders import roster_of
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running
 
 NAMES = ("s1", "s2", "s3")
@@ -83,10 +85,10 @@ def test_an_impostor_of_an_absent_member_is_refused(cluster: Running) -> None:
 
 
 def snapshot_after(index: int) -> tuple[bytes, bytes]:
-    machine = Machine()
-    machine.applied_index = index - 1
-    machine.apply(index, encode_batch(Batch(0, 1, 1, (Put(b"name", b"lie"),))))
-    content = b"".join(machine.to_snapshot())
+    replica = new_replica()
+    replica.applied_index = index - 1
+    replica.apply(index, encode_batch(Batch(0, 1, 1, (Put(b"name", b"lie"),))))
+    content = b"".join(replica.to_snapshot())
     return snapshot_name(index, hashlib.sha256(content).hexdigest()), content
 
 
@@ -100,7 +102,7 @@ class FaultyMember:
     async def send_all(self, cluster: Running) -> None:
         """Send each false message to each server until it is refused."""
         await self.transport.listen([cluster.peer_address(2)])
-        node = Mock(Node)
+        node = Mock(Driver)
         node.heard_from = node.disconnected = Mock()
         self.transport.start(node)
         self.transport.set_roster(roster_of(self.dialer.own))

@@ -9,9 +9,11 @@ from pathlib import Path
 from typing import get_args
 
 import pytest
+from msgspec.structs import replace
 
+from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, Configuration, Entry, Message, Snapshot
-from raftimpl.server.transport.protocol import VERSION
+from raftimpl.node.transport.protocol import VERSION
 from raftproof.cli.main import main
 from tests.conftest import ROOT
 from tests.system.cluster.processes import Running, running
@@ -39,7 +41,7 @@ FIELDS = {
         "TimeoutNow": "term",
         "Entry": "term command configuration",
         "Snapshot": "last_included_index last_included_term content configuration",
-        "Configuration": "voters learners removed",
+        "Configuration": "voters learners removed outgoing",
         "Change": "server to",
     }
 }
@@ -48,6 +50,13 @@ FIELDS = {
 def test_other_messages_need_another_version() -> None:
     kinds = (*get_args(Message), Entry, Snapshot, Configuration, Change)
     assert {kind.__name__: " ".join(kind.__struct_encode_fields__) for kind in kinds} == FIELDS[VERSION]
+
+
+def test_a_configuration_has_the_field_of_joint_consensus_only_while_it_is_joint() -> None:
+    """Older servers would refuse the field. The etcd server never asks for joint consensus."""
+    configuration = Configuration(frozenset({0, 1}))
+    assert b"outgoing" not in ENCODER.encode(configuration)
+    assert b"outgoing" in ENCODER.encode(replace(configuration, outgoing=frozenset({2})))
 
 
 @contextmanager

@@ -144,8 +144,9 @@ def serve(etcd_only: Annotated[list[str] | None, typer.Option(hidden=True)] = No
         --initial-cluster s1=http://localhost:2380,s2=http://localhost:22380,s3=http://localhost:32380
     """
     with importing_server():
+        from raftimpl.node.errors import ConfigurationError
         from raftimpl.server import process
-        from raftimpl.server.config.options import ConfigurationError, configuration_of, options_in, options_of
+        from raftimpl.server.config.options import configuration_of, options_in, options_of
 
     given = {name.replace("_", "-"): value for name, value in values.items() if value is not None}
     for option in etcd_only or ():

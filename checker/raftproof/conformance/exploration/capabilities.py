@@ -23,6 +23,7 @@ SUBJECTS = {
     "changes": "change",
     "spares": "change",
     "learners": "learners",
+    "joint": "change_voters",
     "pre_vote": "pre_vote",
 }
 """The capability for each bound that is the subject of its explorations. Without it, they are left out."""

@@ -19,7 +19,7 @@ from raftproof.conformance.lockstep.run import mismatches
 from raftproof.conformance.trace.alone import Past, ServerJudge
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import CrashWithin, Node, command, members_in
+from raftproof.raft.process import CrashWithin, Node, changed, command, joint_changes, members_in
 from raftproof.raft.properties.views import is_leader
 from raftproof.raft.system import NOTHING, AppliedAt, Committed, Notice, ReadAnswer
 from raftproof.refinement import steps as msg
@@ -179,6 +179,21 @@ class LibrarySteps:
                 yield event("transfer", member=name)
             if bounds.changes and pid not in members.removed:
                 yield from (event("change", member=name, to=to) for to in self._changes(members, pid))
+        if bounds.joint:
+            yield from self._joint_changes(members)
+
+    def _joint_changes(self, members: core.Configuration) -> Iterator[LockstepEvent]:
+        """Yield the requests that enter joint consensus, or the heartbeat by which a library may leave it."""
+        if members.outgoing:
+            yield from () if self.bounds.heartbeats else [event("heartbeat")]
+            return
+        for change in joint_changes(self.bounds.all_servers):
+            if (
+                changed(members, change).voters not in (members.voters, frozenset())
+                and not change.added & members.removed
+            ):
+                add, remove = (tuple(self.library.names[pid] for pid in sorted(each)) for each in change)
+                yield replace(event("change_voters"), add=add, remove=remove)
 
     def _changes(self, members: core.Configuration, pid: int) -> Iterator[Membership]:
         """A server only moves from learner to voter to removed, and the last voter stays."""
@@ -339,6 +354,8 @@ def notice_of(
     forwarded, leaves_a_trace = circumstances
     is_write = do == "propose" and move.event.number < FIRST_WRITES
     appends = any(view.node.server.log.last_index > before.server.log.last_index for view in views)
+    members = before.server.log.configuration_at(before.server.log.last_index)
+    ends_joint = appends and members is not None and members.outgoing is not None
     elected = None
     applied: list[AppliedAt] = []
     for was, now in pairwise(view.node for view in views):
@@ -354,12 +371,12 @@ def notice_of(
         requests=int((is_write or forwarded == "propose") and appends),
         forwards=int(do == "propose" and not appends and leaves_a_trace),
         read_rounds=int(is_leader(before) and "read" in (do, forwarded)),
-        heartbeats=int(do == "heartbeat"),
+        heartbeats=int(do == "heartbeat" and not ends_joint),
         crashes=int(do == "crash" and move.event.crash_after is None),
         compactions=int(do == "compact"),
         transfers=int(do == "transfer"),
         quorum_timeouts=int(do == "check_quorum"),
-        changes=int(do == "change"),
+        changes=int(do in ("change", "change_voters")),
         elected=elected,
         applied=tuple(applied),
         answered=tuple(ReadAnswer(number_of(answer.read), answer.applied) for answer in answers),

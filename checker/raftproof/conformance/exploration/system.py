@@ -1,6 +1,6 @@
 """A cluster of a library as a system to explore, with the bounds, the history and the properties of our own Raft."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import replace as with_fields
 from functools import cache
 from operator import attrgetter
@@ -111,10 +111,15 @@ class Renaming:
             case Deliver(sender, message):
                 return Deliver(permutation[sender], self.permute(message, permutation))
             case LockstepEvent(member=str(member)):
-                return replace(value, member=self._names[permutation[self._names.index(member)]])
+                return replace(value, member=self._renamed([member], permutation)[0])
+            case LockstepEvent(do="change_voters", add=add, remove=remove):
+                return replace(value, add=self._renamed(add, permutation), remove=self._renamed(remove, permutation))
             case LockstepEvent() | CrashWithin():
                 return value
         return permute_raft(value, permutation)
+
+    def _renamed(self, names: Iterable[str], permutation: Permutation) -> tuple[str, ...]:
+        return tuple(self._names[pid] for pid in sorted(permutation[self._names.index(name)] for name in names))
 
     def _compute_node(self, node: LibraryNode, permutation: Permutation) -> LibraryNode:
         permuted: Any = self._again(node.way, permutation).state

@@ -66,10 +66,11 @@ class Viewer:
         for entry in log:
             members = None
             if entry.configuration is not None:
-                voters = frozenset(map(self.pid, entry.configuration.voters | entry.configuration.outgoing))
+                voters = frozenset(map(self.pid, entry.configuration.voters))
+                outgoing = frozenset(map(self.pid, entry.configuration.outgoing))
                 learners = frozenset(map(self.pid, entry.configuration.learners))
                 ever |= voters | learners
-                members = core.Configuration(voters, learners, removed=ever - voters - learners)
+                members = core.Configuration(voters, learners, ever - voters - learners - outgoing, outgoing or None)
             entries.append(core.Entry(entry.term, None if entry.data is None else entry.data.encode(), members))
         return tuple(entries)
 

@@ -14,6 +14,7 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
     "propose": ("value",),
     "crash": (),
     "change": ("member", "to"),
+    "change_voters": ("add", "remove"),
     "compact": (),
     "read": ("read",),
     "transfer": ("member",),
@@ -21,9 +22,9 @@ ARGUMENTS: Mapping[str, tuple[str, ...]] = {
 }
 """The requests that call the method of the same name, with these fields."""
 
-OPTIONAL = ("applied", "change", "compact", "read", "transfer", "check_quorum")
+OPTIONAL = ("applied", "change", "change_voters", "compact", "read", "transfer", "check_quorum")
 
-EVENTS = {"restart": "start", "deliver": "receive", "change": "propose"}
+EVENTS = {"restart": "start", "deliver": "receive", "change": "propose", "change_voters": "propose"}
 """The event of the step for a request, if it has another name."""
 
 QUIET_EVENTS = ("timeout", "heartbeat", "propose")

@@ -1,10 +1,13 @@
 """The whole state of an object, found by reflection."""
 
+import datetime
 import enum
 from collections import deque
 from collections.abc import Collection
+from decimal import Decimal
 from hashlib import sha256
-from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodType, ModuleType
+from random import Random
+from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodType, ModuleType, NoneType
 from typing import Any
 
 import msgspec
@@ -15,6 +18,8 @@ MAX_CACHED = 100_000
 
 IMMUTABLE_TYPE = 1 << 8
 """The flag of classes that are written in C."""
+
+IMMUTABLE = (NoneType, bool, int, float, str, bytes, tuple, frozenset)
 
 
 class Dumper:
@@ -83,6 +88,10 @@ class Dumper:
                 return [value.__qualname__, self._plain([cell.cell_contents for cell in value.__closure__ or ()])]
             case MethodType() | BuiltinFunctionType():
                 return [value.__name__, self._plain(value.__self__)]
+            case datetime.date() | datetime.time() | datetime.timedelta() | Decimal():
+                return repr(value)
+            case Random():
+                return hash_of(repr(value.getstate()).encode())
         base: Any = next(cls for cls in type(value).__mro__ if cls.__flags__ & IMMUTABLE_TYPE)
         if base in (int, str, bytes, float):
             return base.__repr__(value)
@@ -92,12 +101,19 @@ class Dumper:
 
 
 def fields_of(value: Any) -> dict[str, Any]:
-    """Return the attributes of an object, also those in slots."""
+    """Return the attributes of an object, also those in slots, without those that repeat a default of its class."""
     members = (each for cls in type(value).__mro__ if "__slots__" in vars(cls) for each in vars(cls).values())
     slots = [
         each.__name__ for each in members if isinstance(each, MemberDescriptorType) and not each.__name__.endswith("__")
     ]
-    return {name: getattr(value, name) for name in slots if hasattr(value, name)} | getattr(value, "__dict__", {})
+    fields = {name: getattr(value, name) for name in slots if hasattr(value, name)}
+    attributes = sorted(getattr(value, "__dict__", {}).items())  # in which order they were first set is no state
+    return fields | {name: field for name, field in attributes if not is_default(type(value), name, field)}
+
+
+def is_default(cls: type, name: str, field: object) -> bool:
+    default = getattr(cls, name, ...)
+    return type(field) is type(default) and type(field) in IMMUTABLE and field == default
 
 
 def hash_of(text: bytes) -> str:

@@ -72,6 +72,7 @@ class Server(ABC):
 
     - `applied()`: return all entries that the state machine has got. Reads need this.
     - `change(member, to)`: make a server a "voter" or a "learner", or "removed".
+    - `change_voters(add, remove)`: change several voters by joint consensus.
     - `compact()`: replace the applied entries by a snapshot.
     - `read(name)`: begin a linearizable read, to be ended by `host.answer`.
     - `transfer(member)`: transfer the leadership.

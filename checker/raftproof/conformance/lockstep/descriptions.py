@@ -4,13 +4,14 @@ from collections.abc import Mapping
 
 from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent
 from raftproof.conformance.lockstep.sent_messages import SentMessage
-from raftproof.refinement.steps import Message, TraceStep
+from raftproof.refinement.steps import Message, TraceStep, in_braces
 
 EVENT_WORDS: Mapping[EventKind, str] = {
     "timeout": "has an election timeout",
     "heartbeat": "has a heartbeat timeout",
     "propose": "receives the client request",
     "change": "receives the request to change",
+    "change_voters": "receives the request to",
     "read": "receives a client's read",
     "compact": "compacts its log",
     "transfer": "is asked to transfer its leadership to",
@@ -35,6 +36,8 @@ def describe_input(event: LockstepEvent, message: Message | None) -> str:
         text += f" {event.value}"
     elif event.do == "change":
         text += f" {event.member} to {event.to}"
+    elif event.do == "change_voters":
+        text += f" add {in_braces(frozenset(event.add))} and remove {in_braces(frozenset(event.remove))}"
     elif event.do == "transfer":
         text += f" {event.member}"
     if event.hears_leader:

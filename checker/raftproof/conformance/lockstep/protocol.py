@@ -8,7 +8,7 @@ import msgspec
 from raftproof.errors import RaftproofError
 from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
 
-OptionalKind = Literal["compact", "read", "transfer", "check_quorum"]
+OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters"]
 """The requests that an adapter gets only if it has declared them."""
 
 EventKind = Literal["timeout", "heartbeat", "propose", "change", "deliver", "crash", "restart", OptionalKind]
@@ -65,6 +65,10 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     member: str | None = None
     to: Membership | None = None
 
+    # "change_voters" adds and removes these voters at once.
+    add: tuple[str, ...] = ()
+    remove: tuple[str, ...] = ()
+
     crash_after: int | None = None
     """If set, the server crashes within the step, after this many effects: writes to disk and sent messages."""
 
@@ -87,6 +91,8 @@ class LockstepEvent(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
             request["value"] = self.value
         if self.do == "change":
             request |= {"member": self.member, "to": self.to}
+        if self.do == "change_voters":
+            request |= {"add": list(self.add), "remove": list(self.remove)}
         if self.do == "transfer":
             request["member"] = self.member
         if self.do == "read":

@@ -60,6 +60,10 @@ class ReferenceServer(Server):
     def change(self, member: str, to: str) -> None:
         self._step(core.ClientRequest(None, core.Change(self.names.index(member), core.Membership(to))))
 
+    def change_voters(self, add: Sequence[str], remove: Sequence[str]) -> None:
+        change = core.JointChange(frozenset(map(self.names.index, add)), frozenset(map(self.names.index, remove)))
+        self._step(core.ClientRequest(None, change))
+
     def compact(self) -> None:
         if self.machine:
             self._step(core.Compact(len(self.machine), saved(self.machine)))

@@ -39,6 +39,7 @@ ALLOWED_STEPS: Mapping[str, tuple[str, ...]] = {
     "heartbeat": SPONTANEOUS,
     "propose": ("propose", *SPONTANEOUS),
     "change": ("propose", *SPONTANEOUS),
+    "change_voters": ("propose", *SPONTANEOUS),
     "read": ("read", *SPONTANEOUS),
     "compact": ("compact", *SPONTANEOUS),
     "transfer": ("transfer", *SPONTANEOUS),
@@ -79,6 +80,7 @@ LATE = "a message of an older term"
 UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "restart": "a restart",
     "change": "a change of the members",
+    "change_voters": "joint consensus",
     "compact": "a snapshot",
     "transfer": "a transfer",
 }

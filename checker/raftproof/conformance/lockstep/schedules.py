@@ -150,7 +150,7 @@ def read_schedule(path: Path) -> SavedSchedule:
         raise FormatError(str(path), 0, f"the format is {saved.format!r}, expected {FORMAT!r}")
     known = (*saved.servers, *saved.spares, None)
     for event in saved.events:
-        for name in (event.server, event.sender, event.member):
+        for name in (event.server, event.sender, event.member, *event.add, *event.remove):
             if name not in known:
                 text = f"event {event.number} names server {name!r}, which is not in `servers`"
                 raise FormatError(str(path), 0, text)

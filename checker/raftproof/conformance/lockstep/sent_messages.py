@@ -96,7 +96,7 @@ class SentMessages:
                 self.old.remove(sent)
 
     def set_aside(self, sent: SentMessage) -> None:
-        """Remove a message from `waiting`. It may still arrive: on a fifo network, until a later one of its link has."""
+        """Remove a message from `waiting`. It may still arrive: on a fifo network, until a later one does."""
         if sent in self.waiting:
             self.waiting.remove(sent)
             self.old.append(sent)

@@ -26,12 +26,13 @@ RATES: Mapping[Kind, float] = {
     "reboot": 1,
     "transfer": 0.5,
     "check_quorum": 0.5,
+    "change_voters": 2,
 }
 """The relative frequencies of the kinds of scenes."""
 
 IN_EVERY_RUN = ("elect", "replicate")
 
-OF_LEADERS = ("replicate", "propose", "change", "transfer", "check_quorum")
+OF_LEADERS = ("replicate", "propose", "change", "change_voters", "transfer", "check_quorum")
 
 CUTS = (1, 1, 2, 2, 3, 4, 6)
 """The cuts at which a scene may end early."""
@@ -67,8 +68,8 @@ class RandomScenes:
         }
 
     def _is_possible(self, kind: Kind) -> bool:
-        if kind == "change":
-            return bool(self._run.spares)
+        if kind in ("change", "change_voters") and not self._run.spares:
+            return False
         return kind in self._run.can or kind not in get_args(OptionalKind)
 
     def play_one(self) -> None:
@@ -111,6 +112,10 @@ class RandomScenes:
         configurations = configurations_of(run, server)
         if verb == "transfer":
             return Scene(verb, group, run.servers.index(rng.one_of(sorted(configurations[-1].voters))))
+        if verb == "change_voters":
+            moved = {member for member, _ in changes(configurations, run.servers, False) if rng.chance(0.5)}
+            voters = configurations[-1].voters
+            return Scene(verb, group, add=tuple(sorted(moved - voters)), remove=tuple(sorted(moved & voters)))
         if verb == "change":
             possible = list(changes(configurations, run.servers, "learners" in run.can))
             if not possible:

@@ -37,6 +37,8 @@ class Scene(NamedTuple):
     member: int | None = None
     """The subject of a change, or the target of a transfer."""
     to: Membership | None = None
+    add: tuple[str, ...] = ()
+    remove: tuple[str, ...] = ()
 
 
 def play(run: LockstepRun, scene: Scene) -> Iterator[None]:
@@ -53,7 +55,9 @@ def play(run: LockstepRun, scene: Scene) -> Iterator[None]:
             reboot(run, group[0])
             yield
         case _:
-            request = LockstepEvent(run.next_number, scene.verb, group[0], to=scene.to)
+            request = LockstepEvent(
+                run.next_number, scene.verb, group[0], to=scene.to, add=scene.add, remove=scene.remove
+            )
             run.execute(request if scene.member is None else replace(request, member=run.servers[scene.member]))
             yield
             yield from flow(run, group)

@@ -14,11 +14,11 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any, NamedTuple, TypeVar
 
-from raftimpl.core import raft, types
+from raftimpl.core import flow, members, raft, types
 
 T = TypeVar("T")
 
-CORE = {str(raft.__file__): "raft", str(types.__file__): "types"}
+CORE = {str(module.__file__): module.__name__.rpartition(".")[2] for module in (raft, flow, members, types)}
 """The modules whose branches are counted, by file: without the checks of inputs, which fail for no vector."""
 
 

@@ -51,7 +51,7 @@ class VectorsHeader(msgspec.Struct, frozen=True):
 class Vector(msgspec.Struct, frozen=True):
     """A step of a server from the state `before`, with an `input`, to the state `after`, with `outputs` in order.
 
-    `rules` has the decisions on the way, with the names of `raftimpl.core.raft`.
+    `rules` has the decisions on the way, with the names of the methods of `Raft`.
     """
 
     name: str

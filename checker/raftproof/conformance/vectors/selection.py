@@ -19,7 +19,7 @@ from raftproof.raft.mutants import MUTANTS
 Item = TypeVar("Item")
 
 
-RULES = frozenset(name for name in vars(Raft) if not name.startswith(("_", "handle")) and name not in ("start", "step"))
+RULES = frozenset(name for name in dir(Raft) if not name.startswith(("_", "handle")) and name not in ("start", "step"))
 """The methods of the core that are rules of the protocol."""
 
 
@@ -138,5 +138,7 @@ def cover(sets: Sequence[frozenset[Item]]) -> list[frozenset[Item]]:
 
 
 def rules_in(goals: Iterable[Goal]) -> list[str]:
-    methods = {goal.function.rpartition(".")[2] for goal in goals if isinstance(goal, Branch) and goal.module == "raft"}
+    methods = {
+        goal.function.rpartition(".")[2] for goal in goals if isinstance(goal, Branch) and goal.module != "types"
+    }
     return sorted(methods & RULES)

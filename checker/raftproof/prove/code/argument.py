@@ -34,14 +34,16 @@ from raftproof.prove.code.spec_state import (
     CHANGED_BY_OUTPUTS,
     CONFIGURATION,
     GREATEST_ID,
+    IS_JOINT,
     LOGIC,
     OUTPUT_ACTIONS,
     SERVER,
     STEP_ACTIONS,
     SpecState,
-    configuration,
+    among,
     is_quorum,
     may_follow,
+    sets_of,
 )
 from raftproof.prove.safety.obligations import Encoding, Obligation
 from raftproof.prove.safety.symbolic import Symbolic
@@ -96,7 +98,9 @@ def quorums_intersect() -> None:
     r = arbitrary(frozenset[int], "r")
     path.require(lemmas.IDS_STAY.name, implies(may_follow(g, h), GREATEST_ID(g) <= GREATEST_ID(h)))
     path.assume(is_quorum(q, g), is_quorum(r, h), any_of(g == h, may_follow(g, h)))
-    assume_sizes_add_up([q, r, configuration(g).voters, configuration(h).voters])
+    old = sets_of(g)["voters"]
+    new = sets_of(h)["outgoing" if path.fork(all_of(IS_JOINT(h), g != h)) else "voters"]
+    assume_sizes_add_up([among(q, old), among(r, new), old, new])
     path.require(raft.AXIOMS[0].name, exists(q, r.has))
 
 

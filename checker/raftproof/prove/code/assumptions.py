@@ -73,6 +73,7 @@ def any_raft(interpreter: Interpreter, variant: type[Raft]) -> Record:
     first = configuration(FIRST)
     path.assume(for_all(lambda p: first.voters.has(p) == all_of(p >= 0, p < servers)))
     path.assume(*(for_all(lambda p: negation(each.has(p))) for each in (first.learners, first.removed)))  # noqa: B023
+    path.assume(equal(first.outgoing, None))
     rules = made_with(partial(interpreter.call, variant), **OPTIONS)
     made = interpreter.attribute(rules, "first_configuration")
     path.require(
@@ -144,7 +145,7 @@ def any_input(spec: SpecState, cls: type) -> Record:
         path.assume(index <= spec.commit_index(spec.n), is_state_at(given.content, index))
         mention_change(spec, index)
     if cls is core.TransferLeadership:
-        path.assume(spec.is_voter(given.target, spec.members))
+        path.assume(configuration(spec.members).voters.has(given.target))
     if cls is core.ReadRequest:
         path.assume(negation(spec.requested(READ_OF(spec.n, given.request_id))))
     return given  # type: ignore[no-any-return]

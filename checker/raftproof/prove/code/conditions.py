@@ -19,12 +19,13 @@ from typing import Any, get_args, get_type_hints
 
 from raftimpl.core import checks
 from raftimpl.core import types as core
+from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
 from raftproof.interpreter.calls import Interpreter
 from raftproof.interpreter.conversion import arbitrary, has_type, lifted, narrowed
 from raftproof.interpreter.operators import as_set, contains, equal
-from raftproof.interpreter.path import NoValueError, Place, UnsupportedError, for_all, path
+from raftproof.interpreter.path import Effort, NoValueError, Place, UnsupportedError, for_all, path
 from raftproof.interpreter.sequences import count, greater, length, offset, truth
 from raftproof.interpreter.source import definition_of
 from raftproof.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
@@ -97,7 +98,20 @@ def interpreter_for(variant: type[Raft]) -> Interpreter:
             named += [other for other in found if isinstance(other, FunctionType) and other not in named]
         return any(each.__annotations__.get("return") is core.Log for each in named)
 
-    return Interpreter(forks)
+    return Interpreter(forks, {count_within: any_number, Raft.configuration: simple_members})
+
+
+def any_number(number: Term) -> Term:
+    """Return any integer; only examples know that it is this one. A leader may send any number of entries."""
+    unknown = path.unknown("number")
+    path.describe_for_examples(implies(all_of(*path.guards), unknown == number))
+    return unknown
+
+
+def simple_members(members: Value) -> Value:
+    """Return a configuration in the specification's terms, if it is the one before the step."""
+    before = configuration(SpecState().members)
+    return before if path.proves(equal(members, before), Effort.QUICK) else members
 
 
 def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
@@ -115,6 +129,7 @@ def step(seen: SymbolicStep, leads: bool, cls: type) -> None:
 
     explanation = Explanation(spec, given, after, outputs)
     explanation.take_actions()
+    path.set_aside("ranked")  # how the commit index was counted
     require_outputs_justified(spec, after, outputs)
     spec = spec.after_outputs()
     is_following = any_of(has_role(after, Role.FOLLOWER), has_role(after, Role.PRE_CANDIDATE))

@@ -1,24 +1,23 @@
 """The core's contract with its driver, on which the specification is silent: requests, timers, elections and limits.
 
-`raftproof.raft.properties.contract` checks the same in explorations. One clause of it is not proved, the limit of bytes
-in a message: the interpreter knows no laws of sums.
+`raftproof.raft.properties.contract` checks the same in explorations. Two parts of it are not proved: the limit of bytes
+in a message, because the interpreter knows no laws of sums, and the clause Flow Is Controlled.
 """
 
-import ast
 from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
-from raftproof.interpreter.operators import computed, equal, is_subset
+from raftproof.interpreter.operators import equal, is_subset
 from raftproof.interpreter.path import for_all, path
-from raftproof.interpreter.sequences import cardinality, length
+from raftproof.interpreter.sequences import length, truth
 from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
 from raftproof.interpreter.values import Items, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import OPTIONS, SENDER
 from raftproof.prove.code.outputs import each_item, has_output, sends, sent
 from raftproof.prove.code.relation import APPENDS, has_role, last_index, record
-from raftproof.prove.code.spec_state import SpecState
+from raftproof.prove.code.spec_state import SpecState, as_set, is_quorum
 
 
 class SymbolicCall(NamedTuple):
@@ -118,8 +117,7 @@ def require_no_disruption(call: SymbolicCall) -> None:
     claims_transfer = sends(call.outputs, core.RequestVote, lambda request: request.is_transfer)
     path.require("only TimeoutNow starts an election for the leader", negation(claims_transfer))
     if path.settled(call.starts_election) is not False:
-        voters = call.members.voters
-        has_won = 2 * cardinality(computed(ast.BitAnd(), voters, granted)) > cardinality(voters)
+        has_won = is_quorum(granted, SpecState().members)
         with path.under(call.starts_election):
             path.require("a leader starts no election", call.before.role is not Role.LEADER)
             path.require("with PreVote, an election needs its quorum", implies(OPTIONS["pre_vote"], has_won))
@@ -155,8 +153,26 @@ def require_requested_entry(call: SymbolicCall) -> None:
         path.require("the new entry has the requested command", equal(appended.command, request.command))
         for is_change, change in cases(request.change):
             for is_new, new in cases(appended.configuration):
-                is_right = change is new if change is None or new is None else is_changed(call.members, change, new)
+                is_right = is_wanted(call, change, new)
                 path.require("the new entry has the requested members", implies(all_of(is_change, is_new), is_right))
+
+
+def is_wanted(call: SymbolicCall, change: Record | None, new: Record | None) -> Term:
+    """Return whether an entry has the members of a request. Only a heartbeat timeout ends joint consensus."""
+    old = call.members
+    if new is None:
+        return change is None
+    if change is None:
+        left = set_of(
+            lambda p: any_of(old.removed.has(p), all_of(as_set(old.outgoing).has(p), negation(old.voters.has(p))))
+        )
+        ends = all_of(call.input.cls is core.HeartbeatTimeout, truth(old.outgoing))
+        return all_of(ends, equal(new, old.but(removed=left, outgoing=None)))
+    if change.cls is core.Change:
+        return all_of(is_changed(old, change, new), equal(new.outgoing, None))
+    voters = set_of(lambda p: all_of(any_of(old.voters.has(p), change.added.has(p)), negation(change.removed.has(p))))
+    learners = set_of(lambda p: all_of(old.learners.has(p), negation(voters.has(p))))
+    return equal(new, old.but(voters=voters, learners=learners, outgoing=old.voters))
 
 
 def is_changed(old: Record, change: Record, new: Record) -> Term:

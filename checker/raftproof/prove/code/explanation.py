@@ -3,8 +3,6 @@
 A wrong proposal only makes a proof fail: the guards and the effects are those of the specification.
 """
 
-from collections.abc import Callable
-
 import z3
 
 from raftimpl.core import types as core
@@ -17,15 +15,20 @@ from raftproof.interpreter.values import Items, Part, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import RECEIVED, SENDER
 from raftproof.prove.code.outputs import sends, sent
 from raftproof.prove.code.relation import APPENDS, by_server, command, has_role, last_index
-from raftproof.prove.code.spec_state import CONFIGURATION, ENTRY, READ_OF, SETS_OF, SpecState, is_valid
+from raftproof.prove.code.spec_state import (
+    CONFIGURATION,
+    ENTRY,
+    IS_JOINT,
+    READ_OF,
+    SETS_OF,
+    SpecState,
+    as_set,
+    is_valid,
+)
 from raftspec import raft
 
 NEW_CONFIGURATION = z3.Const("new_configuration", CONFIGURATION)
 """The configuration of the entry that a step appends. It appends at most one."""
-
-
-def voters(spec: SpecState, test: Callable[[Term], Term]) -> Set:
-    return set_of(lambda p: all_of(spec.is_voter(p, spec.members), test(p)))
 
 
 class Explanation:
@@ -87,7 +90,7 @@ class Explanation:
             is_new = all_of(spec.candidate(n), negation(spec.votes_granted(n, SENDER)))
             counts = all_of(is_new, any_of(wins, after.votes_granted.has(SENDER)))
             spec.take("HandleVote", counts, v=SENDER, t=self._input.term)
-        spec.take("BecomeLeader", wins, q=lambda: voters(spec, lambda p: spec.votes_granted(n, p)))
+        spec.take("BecomeLeader", wins, q=lambda: set_of(lambda p: spec.votes_granted(n, p)))
 
     def _follow(self) -> None:
         spec = self._spec
@@ -120,12 +123,15 @@ class Explanation:
             self.appended = first_of(backwards(after.log.entries.parts))
             action = "ChangeConfiguration" if path.fork(truth(self.appended.configuration)) else "ClientRequest"
             spec.take(action, e=new_entry(spec, self.appended))
+        advances = commit > spec.commit_index(n)
         spec.take(
             "AdvanceCommitIndex",
-            commit > spec.commit_index(n),
+            advances,
             i=commit,
-            q=lambda: voters(spec, lambda p: any_of(p == n, spec.match_index(n, p) >= commit)),
+            q=lambda: set_of(lambda p: any_of(p == n, spec.match_index(n, p) >= commit)),
         )
+        if not path.goals:  # so its guards are proved; later goals need these two
+            path.assume(implies(advances, all_of(commit <= spec.last, spec.term_of(spec.log(n, commit)) == spec.term)))
 
     def _start_read(self) -> None:
         spec = self._spec
@@ -158,8 +164,8 @@ def new_entry(spec: SpecState, made: Record) -> Term:
     g = NEW_CONFIGURATION
     for _, members in cases(made.configuration):
         if members is not None:
-            has_members = all_of(*(SETS_OF[name](g) == name_of(each) for name, each in members.fields.items()))
-            path.assume(implies(is_valid(members), has_members))
+            has_members = all_of(*(SETS_OF[name](g) == name_of(as_set(each)) for name, each in members.fields.items()))
+            path.assume(implies(is_valid(members), all_of(has_members, IS_JOINT(g) == truth(members.outgoing))))
     is_change = truth(made.configuration)
     path.assume(
         spec.term_of(e) == made.term,
@@ -176,7 +182,7 @@ def confirm_read(spec: SpecState, x: Term, index: Term) -> None:
 
 
 def have_answered(spec: SpecState, x: Term) -> Set:
-    return voters(spec, lambda p: any_of(p == spec.n, spec.read_ack(p, spec.term, x)))
+    return set_of(lambda p: any_of(p == spec.n, spec.read_ack(p, spec.term, x)))
 
 
 def answer_read(spec: SpecState, x: Term) -> None:

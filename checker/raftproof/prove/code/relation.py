@@ -88,7 +88,7 @@ def determined_fields(spec: SpecState, state: Record) -> dict[str, Value]:
     return (
         fields
         | {"read_round": 0}
-        | dict.fromkeys(("next_index", "match_index", "acked_round", "pending_reads"), Items([]))
+        | dict.fromkeys(("next_index", "match_index", "flow", "acked_round", "pending_reads"), Items([]))
     )
 
 
@@ -136,8 +136,7 @@ def leader_conditions(spec: SpecState, state: Record) -> Conditions:
     def has_next_index(p: Term) -> Term:
         match = by_server(state.match_index, p)
         following = by_server(state.next_index, p)
-        is_in_log = all_of(match >= 0, match < following, following <= spec.last + 1)
-        return implies(is_follower(p), all_of(is_in_log, any_of(match == 0, following == match + 1)))
+        return implies(is_follower(p), all_of(match >= 0, match < following, following <= spec.last + 1))
 
     def has_answered(p: Term) -> Term:
         return implies(is_follower(p), by_server(state.acked_round, p) <= spec.answered_round(p, spec.term))
@@ -151,7 +150,8 @@ def leader_conditions(spec: SpecState, state: Record) -> Conditions:
         return all_of(first_round >= 1, first_round <= read.read_round)
 
     yield "its last entry is of its term", all_of(spec.last >= 1, spec.term_of(spec.log(n, spec.last)) == spec.term)
-    yield "its tuples have one length", all_of(length(state.next_index) == count, length(state.acked_round) == count)
+    others = (state.next_index, state.flow, state.acked_round)
+    yield "its tuples have one length", all_of(*(length(each) == count for each in others))
     yield "its tuples have a place for each id", all_of(n < count, GREATEST_ID(spec.members) < count)
     yield "match_index", for_all(has_match_index)
     yield "its own match_index is its last index", by_server(state.match_index, n) == spec.last

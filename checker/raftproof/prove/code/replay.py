@@ -20,7 +20,7 @@ from raftproof.interpreter.operators import equal
 from raftproof.interpreter.path import Effort, Goal, Place, path
 from raftproof.interpreter.sequences import length, truth
 from raftproof.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.interpreter.values import Record, cases
+from raftproof.interpreter.values import Record, cases, kind
 from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
 from raftproof.prove.code.conditions import SymbolicStep
@@ -150,7 +150,7 @@ def search_for(seen: SymbolicStep, size: Size) -> Search:
     }
     ids = [SERVER, SENDER, *(read.origin for read in reads)]
     ids += [each for value in (seen.before.voted_for, seen.before.leader_id) for _, each in cases(value)]
-    ids += [change.server for _, change in cases(request.fields.get("change")) if change is not None]
+    ids += [change.server for _, change in cases(request.fields.get("change")) if kind(change) is core.Change]
     terms = [spec.term, *([request.term] if "term" in request.fields else [])]
     limits = [
         *(spec.value(lemmas.in_term(each), t=term) for each in lemmas.OF_ROUNDS.values() for term in terms),
@@ -199,7 +199,7 @@ def preferences(seen: SymbolicStep, size: Size) -> list[Term]:
             (members.voters, members.removed),
             (members.learners, members.removed),
         )
-        plain += [IS_NO_OP(e), spec.changed_at(e) == 0]
+        plain += [negation(truth(members.outgoing)), IS_NO_OP(e), spec.changed_at(e) == 0]
         plain += [all_of(*(negation(all_of(a.has(p), b.has(p))) for a, b in overlap for p in range(size.ids)))]
     defaults = [OPTIONS["max_append_entries"] == 64, OPTIONS["max_append_bytes"] == 1 << 20, OPTIONS["spares"] == 0]
     return [*small_numbers(seen.before), *small_numbers(seen.given), *defaults, *plain]

@@ -1,6 +1,6 @@
 """A state of the specification as Z3 terms, and the meaning that the code gives to its sorts and constants.
 
-A Server is an integer. A Quorum is any finite set. A Configuration is any three sets that are `is_valid`. An Entry is
+A Server is an integer. A Quorum is any finite set. A Configuration is any four sets that are `is_valid`. An Entry is
 any term, command, configuration and index. A Read is a server and a request id. There are infinitely many Messages.
 """
 
@@ -12,10 +12,11 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftproof.interpreter.operators import is_subset
+from raftproof.interpreter.operators import equal
 from raftproof.interpreter.path import choose, for_all, path
 from raftproof.interpreter.sequences import cardinality, exists, truth
 from raftproof.interpreter.terms import (
+    BOOL,
     FINITE_SET,
     HAS,
     INT,
@@ -27,7 +28,7 @@ from raftproof.interpreter.terms import (
     implies,
     negation,
 )
-from raftproof.interpreter.values import Record, Set, set_named, set_of
+from raftproof.interpreter.values import Record, Set, Value, cases, merged, set_named, set_of
 from raftproof.prove.code.lemmas import EXTENDED, NO_ROUND_YET, greatest_id
 from raftproof.prove.safety.symbolic import Scope, State, Symbolic
 from raftspec import raft
@@ -56,15 +57,28 @@ READ_OF = z3.Function("read_of", INT, INT, LOGIC.sort(raft.READ))
 """The read of a server with a request id."""
 
 SETS_OF = {name: z3.Function(f"{name}_of", CONFIGURATION, FINITE_SET) for name in core.Configuration.__struct_fields__}
+IS_JOINT = z3.Function("is_joint", CONFIGURATION, BOOL)
 
 
 def configuration(g: Term) -> Record:
-    """Return a configuration of the specification as one of the code."""
-    return Record(core.Configuration, {name: set_named(of(g)) for name, of in SETS_OF.items()})
+    """Return a configuration of the specification as one of the code. It is joint if it has outgoing voters."""
+    fields: dict[str, Any] = sets_of(g)
+    return Record(core.Configuration, fields | {"outgoing": merged(IS_JOINT(g), fields["outgoing"], None)})
+
+
+def sets_of(g: Term) -> dict[str, Set]:
+    return {name: set_named(of(g)) for name, of in SETS_OF.items()}
+
+
+def as_set(servers: Value) -> Set:
+    """Return a field of a configuration; None has no members."""
+    if isinstance(servers, Set):
+        return servers
+    return set_of(lambda x: any_of(*(all_of(when, each.has(x)) for when, each in cases(servers) if each is not None)))
 
 
 def ids(members: Record) -> Set:
-    return set_of(lambda x: any_of(*(each.has(x) for each in members.fields.values())))
+    return set_of(lambda x: any_of(*(as_set(each).has(x) for each in members.fields.values())))
 
 
 def is_id(number: Term) -> Term:
@@ -72,26 +86,45 @@ def is_id(number: Term) -> Term:
 
 
 def is_valid(members: Record) -> Term:
-    return all_of(truth(members.voters), negation(exists(ids(members), lambda x: negation(is_id(x)))))
+    has_voters = all_of(truth(members.voters), any_of(equal(members.outgoing, None), truth(members.outgoing)))
+    return all_of(has_voters, negation(exists(ids(members), lambda x: negation(is_id(x)))))
+
+
+def is_voter(p: Term, g: Term) -> Term:
+    sets = sets_of(g)
+    return any_of(sets["voters"].has(p), all_of(IS_JOINT(g), sets["outgoing"].has(p)))
+
+
+def among(q: Set, voters: Set) -> Set:
+    return set_of(lambda p: all_of(voters.has(p), q.has(p)))
+
+
+def is_majority(q: Set, voters: Set) -> Term:
+    return 2 * cardinality(among(q, voters)) > cardinality(voters)
 
 
 def is_quorum(q: Set, g: Term) -> Term:
-    voters = configuration(g).voters
-    return all_of(is_subset(q, voters), 2 * cardinality(q) > cardinality(voters))
+    sets = sets_of(g)
+    return all_of(is_majority(q, sets["voters"]), implies(IS_JOINT(g), is_majority(q, sets["outgoing"])))
 
 
 def may_follow(g: Term, h: Term) -> Term:
-    """At most one server becomes a voter or stops being one, and no id is forgotten."""
-    moved = set_of(lambda x: configuration(g).voters.has(x) != configuration(h).voters.has(x))
+    """At most one server becomes a voter or stops being one, or joint consensus begins or ends. No id is forgotten."""
+    old = sets_of(g)["voters"]
+    new = sets_of(h)
+    moved = set_of(lambda x: old.has(x) != new["voters"].has(x))
     one = choose(moved.x, moved.body).value
-    return all_of(for_all(lambda x: implies(moved.has(x), x == one)), GREATEST_ID(g) <= GREATEST_ID(h))
+    is_single = for_all(lambda x: implies(moved.has(x), x == one))
+    leaves = all_of(negation(IS_JOINT(h)), equal(old, new["voters"]))
+    is_step = if_else(IS_JOINT(g), leaves, if_else(IS_JOINT(h), equal(old, new["outgoing"]), is_single))
+    return all_of(is_step, GREATEST_ID(g) <= GREATEST_ID(h))
 
 
 ANY_STATE: State = {
     **LOGIC.state(EXTENDED.functions),
     "when_appended": lambda: True,
     "member": lambda p, q: q.has(p),
-    "is_voter": lambda p, g: configuration(g).voters.has(p),
+    "is_voter": is_voter,
     "is_quorum": is_quorum,
     "may_follow": may_follow,
 }
@@ -106,9 +139,13 @@ def configurations_are_valid() -> list[Term]:
     x = z3.Int("id")
     voters = SETS_OF["voters"](g)
     has_voter = HAS(voters, z3.Function("some_voter", CONFIGURATION, INT)(g))
+    outgoing = SETS_OF["outgoing"](g)
+    has_outgoing = HAS(outgoing, z3.Function("some_outgoing_voter", CONFIGURATION, INT)(g))
     has_greatest = any_of(*(HAS(of(g), GREATEST_ID(g)) for of in SETS_OF.values()))
     return [
         z3.ForAll([g], all_of(has_voter, has_greatest, is_id(GREATEST_ID(g))), patterns=[voters]),
+        z3.ForAll([g], implies(IS_JOINT(g), has_outgoing), patterns=[outgoing]),
+        z3.ForAll([g, x], implies(HAS(outgoing, x), IS_JOINT(g)), patterns=[HAS(outgoing, x)]),
         *(
             z3.ForAll([g, x], implies(HAS(of(g), x), all_of(x >= 0, x <= GREATEST_ID(g))), patterns=[HAS(of(g), x)])
             for of in SETS_OF.values()

@@ -100,7 +100,7 @@ class OldTermConfirmsRead(Raft):
         return super().handle_append_entries_response(state, follower, response)
 
 
-@mutant(properties.MESSAGES_KEEP_THEIR_LIMITS, Bounds(terms=1, entries=1, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
+@mutant(properties.MESSAGES_KEEP_THEIR_LIMITS, Bounds(terms=1, entries=2, batch=1), "thesis 10.2.2", invisible=OUTPUTS)
 class UnlimitedBatch(Raft):
     """A leader sends all missing entries in one message, however many there are."""
 

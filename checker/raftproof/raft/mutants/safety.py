@@ -3,6 +3,7 @@
 from msgspec.structs import replace
 
 from raftimpl.core import types as core
+from raftimpl.core.flow import with_flow
 from raftimpl.core.raft import Raft, persist_change
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.mutants.catalogue import NEXT_INDEX, mutant
@@ -212,10 +213,13 @@ class CountOldRefusals(Raft):
     def counts_rejection(self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse) -> bool:
         return response.index > 0 and response.index == state.next_index[follower] - 1
 
+    def probing_from(self, leader: core.ServerState, follower: int, next_index: int) -> core.ServerState:
+        return with_flow(leader, follower, core.Flow.PROBE, next_index)
+
 
 @mutant(
     properties.COMMITTED_ENTRIES_STAY,
-    Bounds(terms=1, entries=1, batch=1),
+    Bounds(terms=1, entries=0, heartbeats=1),
     "copycat #265, rabbitmq/ra #508",
     "HandleAppendEntries",
 )
@@ -292,7 +296,7 @@ class SnapshotOneTooLate(Raft):
 
     def entries_from(self, log: core.Log, next_index: int, limit: int) -> tuple[int, core.Entries]:
         known = next_index >= log.first_index
-        return super().entries_from(log, next_index, limit) if known else (0, log.entries[:limit])
+        return super().entries_from(log, next_index, limit) if known else (0, log.entries)
 
 
 @mutant(properties.TERMS_NEVER_GO_BACK, Bounds(terms=2, entries=0, compactions=1), "willemt/raft #118", "UpdateTerm")

@@ -18,9 +18,8 @@ from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest
+from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest, has_majorities
 from raftspec import properties
-from raftspec.quorum import majority
 
 MORE_TERMS = 2
 """Number of additional terms in which the survivors may start elections."""
@@ -218,5 +217,4 @@ def has_majority(situation: Situation, raft: Raft) -> bool:
     if not candidates:
         return False
     latest = max(candidates, key=lambda server: (server.log.last_term, server.log.last_index))
-    voters = raft.configuration(latest).voters
-    return len(voters & survivors.keys()) >= majority(len(voters))
+    return has_majorities(survivors.keys(), raft.configuration(latest))

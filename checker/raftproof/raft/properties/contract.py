@@ -9,12 +9,22 @@ from typing import Any, NamedTuple
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import leads
+from raftimpl.core.flow import WINDOW
 from raftproof.model import Deliver, Property, always_step
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Announcement, Crash, Node, applied_after, changed, entries_in, members_in, whole
+from raftproof.raft.process import (
+    Announcement,
+    Crash,
+    Node,
+    applied_after,
+    changed,
+    entries_in,
+    has_majorities,
+    members_in,
+    whole,
+)
 from raftspec import properties
-from raftspec.quorum import majority
 
 text_of = RaftLabels().value
 
@@ -112,7 +122,7 @@ def has_won_pre_vote(call: CoreCall) -> bool:
     granted: set[int | None] = {before.id}
     if before.role is core.Role.PRE_CANDIDATE and call.input == core.PreVoteResponse(before.current_term, True):
         granted |= {call.sender, *before.votes_granted}
-    return len(granted & call.members.voters) >= majority(len(call.members.voters))
+    return has_majorities(granted, call.members)
 
 
 def does_as_requested(call: CoreCall) -> Iterator[str]:
@@ -129,6 +139,12 @@ def does_as_requested(call: CoreCall) -> Iterator[str]:
                 yield f"it appends {text_of(appended)} instead of {text_of(requested)}"
             if appended and core.RefuseNoLeader() in call.outputs:
                 yield "it refuses a request that has an effect"
+        case core.HeartbeatTimeout():
+            old = call.members
+            new = core.Configuration(old.voters, old.learners, old.removed | (old.all_voters - old.voters))
+            appended = whole(after.log)[call.before.server.log.last_index :]
+            if appended and (appended != (core.Entry(after.current_term, None, new),) or not old.outgoing):
+                yield f"it appends {text_of(appended)}, which is not the end of joint consensus"
 
 
 def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
@@ -144,10 +160,58 @@ def reads_count_current_answers(call: CoreCall) -> Iterator[str]:
 
 def messages_within_limits(call: CoreCall) -> Iterator[str]:
     for request in call.sent(core.AppendEntries):
-        count = len(request.entries)
-        size = sum(len(entry.command or b"") for entry in request.entries)
-        if count > call.bounds.batch or (count > 1 and size > call.bounds.batch_bytes):
-            yield f"it sends {count} entries with {size} bytes in one message"
+        if exceeds_limits(request.entries, call.bounds):
+            yield f"it sends {len(request.entries)} entries with {size_of(request.entries)} bytes in one message"
+
+
+def exceeds_limits(entries: core.Entries, bounds: Bounds, messages: int = 1) -> bool:
+    is_too_large = len(entries) > 1 and size_of(entries) > messages * bounds.batch_bytes
+    return is_too_large or len(entries) > messages * bounds.batch
+
+
+def size_of(entries: core.Entries) -> int:
+    return sum(len(entry.command or b"") for entry in entries)
+
+
+def flow_is_controlled(call: CoreCall) -> Iterator[str]:
+    """Each step keeps next_index and flow true to its messages, so these tell what earlier steps have sent."""
+    before = call.before.server
+    after = call.after.server
+    if not (leads(before) and leads(after)):
+        return
+    sent = [output for output in call.outputs if isinstance(output, core.Send)]
+    for to in range(len(before.flow)):
+        messages = [send.message for send in sent if send.to == to]
+        has_news = call.sender == to and isinstance(call.input, core.AppendEntriesResponse)
+        if not has_news and after.next_index[to] < before.next_index[to]:
+            yield f"it will send entries to s{to} again, which has rejected none"
+        for message in messages:
+            yield from (f"it sends s{to} {fault}" for fault in repetitions(call, to, message))
+        if after.flow[to] is core.Flow.REPLICATE and after.next_index[to] > before.next_index[to]:
+            in_flight = whole(after.log)[after.match_index[to] : after.next_index[to] - 1]
+            if exceeds_limits(in_flight, call.bounds, WINDOW):
+                yield f"it has {text_of(in_flight)} in flight to s{to}: more than {WINDOW} full messages"
+
+
+def repetitions(call: CoreCall, to: int, message: core.Message) -> Iterator[str]:
+    """Yield the faults of a leader's message: it has sent the content before, or will do so again."""
+    before = call.before.server
+    after = call.after.server
+    is_answer = call.sender == to and isinstance(call.input, core.AppendEntriesResponse)
+    if isinstance(message, core.InstallSnapshot):
+        has_ended = isinstance(call.input, core.HeartbeatTimeout) and to not in call.input.snapshots_under_way
+        if before.flow[to] is core.Flow.SNAPSHOT and not has_ended:
+            yield "a snapshot while one is under way"
+        if after.flow[to] is not core.Flow.SNAPSHOT:
+            yield "a snapshot, and does not remember that"
+    elif isinstance(message, core.AppendEntries) and message.entries:
+        is_rejected = is_answer and not call.input.success and call.input.index > before.match_index[to]
+        is_waiting = before.flow[to] is core.Flow.PROBE_SENT and not is_answer
+        if is_waiting or (message.prev_log_index + 1 < before.next_index[to] and not is_rejected):
+            yield f"entry {message.prev_log_index + 1} again, although it is not known to be lost"
+        is_in_flight = after.next_index[to] > message.prev_log_index + len(message.entries)
+        if not (is_in_flight or after.flow[to] is core.Flow.PROBE_SENT):
+            yield "entries, and does not remember that"
 
 
 CLAUSES: dict[properties.RaftProperty, Clause] = {
@@ -158,6 +222,7 @@ CLAUSES: dict[properties.RaftProperty, Clause] = {
     properties.DOES_AS_REQUESTED: does_as_requested,
     properties.ONLY_CURRENT_ANSWERS_CONFIRM_READS: reads_count_current_answers,
     properties.MESSAGES_KEEP_THEIR_LIMITS: messages_within_limits,
+    properties.FLOW_IS_CONTROLLED: flow_is_controlled,
 }
 
 NOT_OF_THE_CORE = Crash | Announcement

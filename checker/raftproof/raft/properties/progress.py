@@ -155,6 +155,8 @@ class CalmCluster:
                 return f"s{pid} never learns that s{leader.id} leads term {leader.current_term}"
             if server.pending_reads or server.confirmed_reads:
                 return f"a read waits at s{pid} forever"
+        if members.outgoing:
+            return "joint consensus never ends"
         return None if leader.id in members.voters else f"s{leader.id} is removed, but leads forever"
 
     # Requests to a cluster that has settled
@@ -168,6 +170,8 @@ class CalmCluster:
         self._change(nodes, core.Change(min(members.voters), core.Membership.VOTER))  # as for a new address
         new = next(pid for pid in count() if pid not in members.members | members.removed)
         nodes = self._change((*nodes, self._process.initial(len(nodes))), core.Change(new, core.Membership.LEARNER))
+        if self._bounds.joint:
+            self._change(nodes, core.JointChange(added=frozenset({new}), removed=frozenset({leader})))
         nodes = self._change(nodes, core.Change(new, core.Membership.VOTER))
         self._change(nodes, core.Change(leader, core.Membership.REMOVED))
 
@@ -196,7 +200,7 @@ class CalmCluster:
             nodes = self._give(nodes, [(first, core.HeartbeatTimeout())]).nodes
         raise StuckError(f"a transfer of the leadership from s{first} to s{target} never ends")
 
-    def _change(self, nodes: Nodes, change: core.Change) -> Nodes:
+    def _change(self, nodes: Nodes, change: core.Change | core.JointChange) -> Nodes:
         """Request a change at a follower, if there is one, until it is committed."""
         leader, members = self._leader_and_members(nodes)
         asked = min(members.members - {leader}, default=leader)

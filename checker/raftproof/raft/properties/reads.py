@@ -18,8 +18,8 @@ READ_ACTIONS = ("StartRead", "ChooseReadIndex", "AcknowledgeReads", "ConfirmRead
 
 
 @cache
-def evaluator_for(voters: frozenset[int]) -> Evaluator:
-    universe = cluster(1 + max(voters), 0, 0, configurations=(VoterSets(voters),), when_appended=True)
+def evaluator_for(members: VoterSets) -> Evaluator:
+    universe = cluster(1 + max(members.voters | members.outgoing), 0, 0, configurations=(members,), when_appended=True)
     return Evaluator(WITHOUT_GHOSTS, universe)
 
 
@@ -48,7 +48,8 @@ class ReadJudge:
         self._outputs = step.outputs
         self._sender = input.sender if isinstance(input, core.Receive) else before.id
         self._input = input.message if isinstance(input, core.Receive) else input
-        self._voters = (after.log.configuration_at(after.log.last_index) or first).voters
+        members = after.log.configuration_at(after.log.last_index) or first
+        self._members = VoterSets(members.voters, members.outgoing or frozenset())
         self._has_led = before.role is core.Role.LEADER and before.current_term == after.current_term
         self._acked = dict(enumerate(before.acked_round)) if self._has_led else {}
         if isinstance(self._input, core.AppendEntriesResponse) and self._input.term == after.current_term:
@@ -134,7 +135,7 @@ class ReadJudge:
         """Check the guards of an action on the state after the step, in which a leader has not stepped down yet."""
         after = self._after
         n = after.id
-        members = VoterSets(self._voters)
+        members = self._members
         known = range(after.log.first_index - 1, after.log.last_index + 1)
         state: Any = {
             "leader": {(n,): self._has_led},
@@ -144,6 +145,6 @@ class ReadJudge:
             "last_index": {(n,): after.log.last_index},
             "log": {(n, index): Entry(after.log.term_at(index), members=members) for index in known},
         }
-        guard = evaluator_for(self._voters).refusal(ACTIONS[name], state | messages, {"n": n, **arguments})
+        guard = evaluator_for(members).refusal(ACTIONS[name], state | messages, {"n": n, **arguments})
         if guard is not None:
             raise Refused(name, f'the condition "{guard}" is false', guard)

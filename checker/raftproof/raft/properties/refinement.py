@@ -270,7 +270,8 @@ def members_of(configuration: core.Configuration) -> TraceConfiguration:
     """Return a configuration with the names of the servers."""
     voters = frozenset([f"s{server}" for server in configuration.voters])
     learners = frozenset([f"s{server}" for server in configuration.learners])
-    return TraceConfiguration(voters, learners=learners)
+    outgoing = frozenset([f"s{server}" for server in configuration.outgoing or ()])
+    return TraceConfiguration(voters, outgoing, learners)
 
 
 class Carried(NamedTuple):

@@ -53,12 +53,23 @@ def may_install_snapshots(bounds: Bounds) -> bool:
     return bounds.compactions >= 1 and bounds.servers >= 3 and is_sent and (bounds.terms >= 2 or not in_order)
 
 
-def may_fall_behind(bounds: Bounds) -> bool:
+def may_batch(bounds: Bounds) -> bool:
     """Return whether several entries can arrive at once.
 
-    Without loss and reordering, the first entry always arrives before it is sent again with the second.
+    Entries collect while a leader waits for the answer to its probe. The probe has the no-op; to send that again, with
+    a write of two bytes, it takes a heartbeat or a later leader.
     """
-    return bounds.entries >= 1 and bounds.batch >= 2 and (bounds.lossy or bounds.network is not Network.FIFO)
+    may_overtake = bounds.lossy or bounds.network is not Network.FIFO
+    is_repeated = bounds.heartbeats >= 1 or (bounds.terms >= 2 and bounds.servers >= 3)
+    with_no_op = bounds.entries >= 1 and bounds.batch_bytes >= 2 and is_repeated and may_overtake
+    two_writes = bounds.entries >= 2 and bounds.batch_bytes >= 4
+    return bounds.servers >= 2 and bounds.batch >= 2 and (with_no_op or two_writes)
+
+
+def may_keep_suffix(bounds: Bounds) -> bool:
+    """Return whether a snapshot can arrive after later entries."""
+    has_later_entries = bounds.entries >= 2 and bounds.heartbeats >= 1 and may_batch(bounds)
+    return may_install_snapshots(bounds) and has_later_entries and bounds.network is not Network.FIFO
 
 
 def refuses_stale_log(before: Node, input: Any, step: Any) -> bool:
@@ -115,7 +126,7 @@ WITNESSES = (
     ),
     witness(
         "Several entries arrive in one message",
-        lambda bounds: may_fall_behind(bounds) and bounds.servers >= 2,
+        may_batch,
         lambda before, input, step: (
             is_delivery(input, core.AppendEntries)
             and step.state.server.log.last_index >= before.server.log.last_index + 2
@@ -158,7 +169,7 @@ WITNESSES = (
     witness("A snapshot is installed", may_install_snapshots, installs_snapshot),
     witness(
         "A suffix survives an installed snapshot",
-        lambda bounds: may_install_snapshots(bounds) and may_fall_behind(bounds),
+        may_keep_suffix,
         lambda before, input, step: installs_snapshot(before, input, step) and step.state.server.log.entries != (),
     ),
     witness(
@@ -208,6 +219,13 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
                     entry.configuration and before.server.id in entry.configuration.removed
                     for entry in applied(step.state)
                 )
+            ),
+        ),
+        witness(
+            "Joint consensus ends",
+            lambda bounds: bounds.joint and bounds.all_servers >= 2,
+            lambda before, input, step: (
+                isinstance(input, core.HeartbeatTimeout) and len(log_of(step.state)) > len(log_of(before))
             ),
         ),
         witness(

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from operator import attrgetter
 from typing import Any
 
 from raftproof.conformance.errors import InconclusiveError
@@ -91,8 +92,8 @@ class LibraryExplorer(ClusterExplorer):
 
 def is_input(candidate: Event, pid: int, event: LockstepEvent) -> bool:
     input = candidate.input
-    is_request = candidate.pid == pid and isinstance(input, LockstepEvent)
-    return is_request and (input.do, input.member, input.to) == (event.do, event.member, event.to)  # type: ignore[attr-defined]
+    content = attrgetter("do", "member", "to", "add", "remove")
+    return candidate.pid == pid and isinstance(input, LockstepEvent) and content(input) == content(event)
 
 
 def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
@@ -121,7 +122,8 @@ def bounds_around(schedule: SavedSchedule) -> Bounds:
         compactions=counts["compact"],
         transfers=counts["transfer"],
         quorum_timeouts=counts["check_quorum"],
-        changes=max(counts["change"], int(bool(schedule.spares))),
+        changes=max(counts["change"] + counts["change_voters"], int(bool(schedule.spares))),
+        joint=counts["change_voters"] > 0,
         learners=any(event.to == "learner" for event in schedule.events),
         **options,
     )

@@ -16,12 +16,13 @@ from itertools import permutations
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from raftimpl.node.driver.snapshotter import replica_from_disk
+from raftimpl.node.replica import Replica
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.storage.wal import decode_position
 from raftimpl.server.config.options import configuration_of, options_of
-from raftimpl.server.node.snapshotter import machine_from_disk
 from raftimpl.server.process import EXIT_UNUSABLE
-from raftimpl.server.storage.data_dir import DataDir
-from raftimpl.server.storage.wal import decode_position
-from raftimpl.store.machine import Machine
+from raftimpl.store.machine import StoreMachine
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, poll_until_gone
 from raftproof.torture.nemesis import LEADER, Fault, FaultKinds, Link
 from raftproof.torture.processes.disk import ServerDisk
@@ -90,8 +91,8 @@ class RealCluster(Gateway):
         if await poll_until_gone(self.lacks_leader, self.recovery_timeout_s):
             self.findings.append(Finding("liveness", "there is no leader after the start of the cluster"))
 
-    async def end(self) -> list[Machine]:
-        """Kill all servers; return the state machines that result from their snapshots and whole logs."""
+    async def end(self) -> list[Replica]:
+        """Kill all servers; return the replicas that result from their snapshots and whole logs."""
         for server in list(self.processes):
             await self.kill(server)
         await asyncio.gather(*self._watching)
@@ -100,16 +101,16 @@ class RealCluster(Gateway):
         for disk in self.disks:
             disk.free()
         try:
-            return [self._machine(server) for server in range(self.servers)]
+            return [self._replica(server) for server in range(self.servers)]
         finally:
             for disk in self.disks:
                 disk.remove()
 
-    def _machine(self, server: int) -> Machine:
+    def _replica(self, server: int) -> Replica:
         configuration = configuration_of(options_of(self.options(server), "options"))
         folder = DataDir.create_or_open(self.data_of(server), configuration.members)
         try:
-            return machine_from_disk(folder, folder.durable.log.last_index)
+            return replica_from_disk(folder, folder.durable.log.last_index, StoreMachine)
         finally:
             folder.close()
 

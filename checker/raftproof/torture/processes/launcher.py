@@ -18,11 +18,12 @@ from typing import Any, NamedTuple
 import msgspec
 
 from raftimpl.core.raft import MAX_SERVERS
-from raftimpl.server.config.options import ServerOptions, id_of
-from raftimpl.server.errors import DiskError
+from raftimpl.node.configuration import id_of
+from raftimpl.node.errors import DiskError
+from raftimpl.node.storage.data_dir import IDENTITY, Owner
+from raftimpl.node.storage.files import Files
+from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import EXIT_UNUSABLE
-from raftimpl.server.storage.data_dir import IDENTITY, Owner
-from raftimpl.server.storage.files import Files
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, temporary_folder
 

@@ -6,15 +6,15 @@ python -m raftproof.torture.processes.server [mutant=NAME] OPTION=VALUE...
 import sys
 from collections.abc import Sequence
 
+from raftimpl.node.driver.driver import Driver
 from raftimpl.server import process
 from raftimpl.server.config.options import configuration_of, options_of
-from raftimpl.server.node.node import Node
 
 
 def main(arguments: Sequence[str]) -> int:
     options = dict(argument.split("=", 1) for argument in arguments)
     mutant = options.pop("mutant", None)
-    Node.stops_at_contradictions = True
+    Driver.stops_at_contradictions = True
     build = process.Build()
     if mutant:
         from raftproof.torture.mutants import mutant_named  # loads the checkers, which is slow

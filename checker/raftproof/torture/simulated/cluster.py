@@ -8,14 +8,14 @@ from random import Random
 from typing import Any
 
 from raftimpl.core.types import Configuration, Role
+from raftimpl.logs import logger
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.errors import ConfigurationError, DiskError, RemovedError
+from raftimpl.node.replica import Replica
 from raftimpl.server.backend import NodeBackend
-from raftimpl.server.config.options import ConfigurationError, ServerOptions
-from raftimpl.server.errors import DiskError, RemovedError
-from raftimpl.server.logs import logger
-from raftimpl.server.node.node import Node
-from raftimpl.server.node.recorder import Recorder
+from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import Build, Server
-from raftimpl.store.machine import Machine
 from raftimpl.store.requests import Range, Write
 from raftproof.torture.checks import Finding, poll_until_gone
 from raftproof.torture.nemesis import Fault, FaultKinds
@@ -138,17 +138,17 @@ class VirtualCluster:
             self.switched_off.add(server)
             self.findings.append(Finding("servers", f"server {server.name} stopped: {error!r}"))
 
-    async def end(self) -> list[Machine]:
-        """Stop all servers, and judge the disasters. Return the state machines of the servers that were up."""
-        for server in self._nodes():
+    async def end(self) -> list[Replica]:
+        """Stop all servers, and judge the disasters. Return the replicas of the servers that were up."""
+        for server in self._drivers():
             self.findings += await poll_until_gone(
                 partial(self._watches[server].findings, server.name), self.recovery_timeout_s
             )
         await poll_until_gone(
             self.different_indexes, self.recovery_timeout_s
         )  # a new server may have been promoted just now
-        machines = [node.machine for node in self._nodes().values()]
-        if len({b"".join(machine.to_snapshot()) for machine in machines}) > 1:
+        replicas = [driver.replica for driver in self._drivers().values()]
+        if len({b"".join(replica.to_snapshot()) for replica in replicas}) > 1:
             self.findings.append(Finding("stores", "the snapshots of the state machines differ at the end"))
         unwanted = self.committed.removed - self.may_be_removed
         if unwanted:
@@ -162,7 +162,7 @@ class VirtualCluster:
         disputed = [self._disagreements[configurations] for configurations in greatest]
         images = [*disputed, *self._images, last]
         self.findings += await disasters.findings(images, self.backups)
-        return machines
+        return replicas
 
     # State of the servers
 
@@ -170,46 +170,48 @@ class VirtualCluster:
     def servers(self) -> int:
         return len(self.active)
 
-    def _nodes(self) -> dict[VirtualServer, Node]:
-        return {server: server.latest.node for server in self.active if server.latest and server.is_serving}
+    def _drivers(self) -> dict[VirtualServer, Driver]:
+        return {server: server.latest.driver for server in self.active if server.latest and server.is_serving}
 
     @property
     def leader(self) -> VirtualServer | None:
         """The leader of the latest term."""
         terms = {
-            server: node.state.current_term for server, node in self._nodes().items() if node.state.role is Role.LEADER
+            server: driver.state.current_term
+            for server, driver in self._drivers().items()
+            if driver.state.role is Role.LEADER
         }
         return max(terms, key=lambda server: terms[server], default=None)
 
     @property
     def committed(self) -> Configuration:
         """The latest configuration that the core of any server has applied, regardless of the lists for clients."""
-        node = self._best_informed().node
-        return node.state.log.configuration_at(node.machine.applied_index) or node.raft.first_configuration
+        driver = self._best_informed().driver
+        return driver.state.log.configuration_at(driver.replica.applied_index) or driver.raft.first_configuration
 
     def _is_removed(self, server: VirtualServer) -> bool:
-        return server.latest is not None and server.latest.node.state.id in self.committed.removed
+        return server.latest is not None and server.latest.driver.state.id in self.committed.removed
 
     def _best_informed(self) -> Server:
-        return max(self._started, key=lambda server: server.node.machine.applied_index)
+        return max(self._started, key=lambda server: server.driver.replica.applied_index)
 
     def _take_image(self) -> ClusterImage:
         return cluster_image(self._best_informed(), self._all, self.history.successful, self.random)
 
     async def leases(self) -> list[int]:
         leases: set[int] = set()
-        for node in self._nodes().values():
-            leases.update(node.machine.store.leases())
+        for driver in self._drivers().values():
+            leases.update(driver.replica.machine.store.leases())
         return sorted(leases)
 
     async def different_indexes(self) -> dict[str, int]:
         """Return the applied index of each server that is up; nothing if all servers have the same."""
-        indexes = {server.name: node.machine.applied_index for server, node in self._nodes().items()}
+        indexes = {server.name: driver.replica.applied_index for server, driver in self._drivers().items()}
         return {} if len(indexes) == self.servers and len(set(indexes.values())) == 1 else indexes
 
     async def _waiting_learners(self) -> list[int]:
         """Return the members that were added as voters, and that the cluster has not promoted yet."""
-        members = self._best_informed().node.roster.members.values()
+        members = self._best_informed().driver.roster.members.values()
         return [each.number for each in members if not each.is_learner and each.number in self.committed.learners]
 
     def traces(self) -> list[bytes]:
@@ -246,8 +248,8 @@ class VirtualCluster:
 
     def note_disagreement(self) -> None:
         """Copy the disks if the servers disagree about the members: a majority then has the hardest task."""
-        nodes = [server.latest.node for server in self.active if server.latest]
-        configurations = frozenset(node.raft.configuration(node.state) for node in nodes)
+        drivers = [server.latest.driver for server in self.active if server.latest]
+        configurations = frozenset(driver.raft.configuration(driver.state) for driver in drivers)
         if len(configurations) > 1:
             self._disagreements[configurations] = self._take_image()
 
@@ -279,5 +281,5 @@ class VirtualCluster:
 
 def disputed_servers(configurations: Collection[Configuration]) -> int:
     """Return how many servers vote in some of these configurations, but not in all."""
-    voters = [configuration.voters for configuration in configurations]
+    voters = [configuration.all_voters for configuration in configurations]
     return len(frozenset.union(*voters) - frozenset.intersection(*voters))

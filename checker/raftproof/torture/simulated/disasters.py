@@ -15,21 +15,22 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
+from raftimpl.core.types import Configuration
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.services.maintenance import Maintenance
+from raftimpl.logs import logger
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.logs import logger
 from raftimpl.server.process import Build, Server
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
+from raftproof.raft.process import has_majorities
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, missing_writes
 from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem
 from raftproof.torture.simulated.network import VirtualNetwork
 from raftproof.torture.simulated.server import VirtualServer, founder_options, moved
 from raftproof.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
-from raftspec.quorum import majority
 
 WRITE_TIMEOUT_S = 15.0
 
@@ -49,6 +50,8 @@ class ClusterImage(NamedTuple):
     """The index of the entry after which `member list` has shown these voters."""
     voters: dict[int, ServerImage | None]
     """The image of each voter, by its number; None if it has no machine."""
+    joint: Configuration | None
+    """The configuration, if it is joint. The list of members does not show that."""
     acknowledged: Sequence[CompletedOperation]
     """The operations that were acknowledged until then."""
 
@@ -73,9 +76,10 @@ def cluster_image(
             if server:
                 options = moved(server.options, member.peer_urls[0])
                 voters[member.number] = ServerImage(options, server.disk.root.after_power_loss(random))
-    return ClusterImage(
-        asyncio.get_running_loop().time(), informed.node.machine.applied_index, voters, list(acknowledged)
-    )
+    configuration = informed.driver.roster.configuration
+    joint = configuration if configuration.outgoing else None
+    now = asyncio.get_running_loop().time()
+    return ClusterImage(now, informed.driver.replica.applied_index, voters, joint, list(acknowledged))
 
 
 async def save_snapshot(backend: NodeBackend) -> bytes:
@@ -121,7 +125,7 @@ class DisasterChecks:
     async def _any_majority(self, images: Sequence[ClusterImage]) -> str:
         """Any majority of the listed voters, left alone, can write, and has every acknowledged write."""
         for image in images:
-            for numbers in combinations(sorted(image.voters), majority(len(image.voters))):
+            for numbers in smallest_quorums(image):
                 title = f"servers {list(numbers)} of the voters {sorted(image.voters)}, alone at {image.time:.2f} s"
                 async with self._running(title, map(image.voters.get, numbers)) as servers:
                     if lacks_next_majority(servers, image.applied_index):
@@ -187,19 +191,28 @@ class DisasterChecks:
             return f"after a restore: {problem}" if problem else ""
 
 
+def smallest_quorums(image: ClusterImage) -> list[tuple[int, ...]]:
+    """Return the majorities of the listed voters; in joint consensus, the smallest sets with both majorities."""
+    numbers = sorted(image.voters)
+    members = image.joint or Configuration(frozenset(numbers))
+    groups = (group for size in range(len(numbers) + 1) for group in combinations(numbers, size))
+    quorums = [group for group in groups if has_majorities(group, members)]
+    return [group for group in quorums if not any(set(other) < set(group) for other in quorums)]
+
+
 def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> bool:
     """Return whether the best log has a change after the list of members, in which these servers are no majority.
 
     No Raft can write then: that change may already be committed, so the next leader must complete it.
     """
-    nodes = [server.latest.node for server in servers if server.latest]
+    nodes = [server.latest.driver for server in servers if server.latest]
     if not nodes:
         return False
     log = max((node.disk.durable.log for node in nodes), key=lambda log: (log.last_term, log.last_index))
     latest = log.configuration_at(log.last_index)
     if latest is None or max(log.changes, default=0) <= listed_index:
         return False
-    return len(latest.voters & {node.state.id for node in nodes}) < majority(len(latest.voters))
+    return not has_majorities((node.state.id for node in nodes), latest)
 
 
 async def writes_and_has(servers: Sequence[VirtualServer], acknowledged: Sequence[CompletedOperation]) -> str:

@@ -232,6 +232,7 @@ FAULT_KINDS: FaultKinds = {
     "removal": FaultKind(3, operators.removal),
     "replacement": FaultKind(3, operators.replacement),
     "migration": FaultKind(2, operators.migration),
+    "joint change": FaultKind(4, operators.joint_change),
     "new address": FaultKind(2, operators.move),
     "concurrent changes": FaultKind(2, operators.concurrent_changes),
     "crash within a change": FaultKind(6, crash_within_change),

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import PurePosixPath
 from random import Random
 
-from raftimpl.server.storage.files import SystemCalls
+from raftimpl.node.storage.files import SystemCalls
 
 SECTOR_BYTES = 512
 

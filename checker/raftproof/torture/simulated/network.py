@@ -9,11 +9,11 @@ from math import inf
 from random import Random
 from typing import Any, NamedTuple, cast
 
-from raftimpl.core.types import InstallSnapshot, Message, Role
-from raftimpl.etcd.wire.listener import Address, Listener
-from raftimpl.server.membership import Roster
-from raftimpl.server.node.node import Node
-from raftimpl.server.transport.tcp import TcpTransport
+from raftimpl.core.types import InstallSnapshot, Message
+from raftimpl.net.listener import Address, Listener
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.membership import Roster
+from raftimpl.node.transport.tcp import TcpTransport
 from raftproof.torture.simulated.virtual_time import Host, ProcessLoop
 
 JITTER_S = 0.002
@@ -224,13 +224,14 @@ class VirtualListener(Listener):
 class SimulatedTransport(TcpTransport):
     """Also loses, duplicates and reorders single messages. TCP rarely does, but a node must tolerate it."""
 
-    node: Node
-    appended_change: asyncio.Event
+    driver: Driver
+    appended_change: asyncio.Event | None = None
     """Set when a leader has a change of members on its disk that it has not sent yet."""
 
     def set_roster(self, roster: Roster) -> None:
         super().set_roster(roster)
-        if roster.pending and self.node.state.role is Role.LEADER:
+        is_pending = max(self.driver.state.log.changes, default=0) > self.driver.replica.applied_index
+        if self.appended_change and is_pending and self.driver.is_leader:
             self.appended_change.set()
 
     def send(self, to: int, message: Message, clock: int) -> None:

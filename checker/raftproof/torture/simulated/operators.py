@@ -8,11 +8,11 @@ from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from typing import Any, TypeVar
 
-from raftimpl.server.backend import NodeBackend
+from raftimpl.logs import logger
+from raftimpl.node.records import Member
+from raftimpl.server.backend import NodeBackend, with_etcd_errors
 from raftimpl.server.config.options import ServerOptions
-from raftimpl.server.logs import logger
 from raftimpl.store import errors
-from raftimpl.store.requests import Member
 from raftproof.torture.checks import Finding
 from raftproof.torture.nemesis import Fault
 from raftproof.torture.simulated.cluster import VirtualCluster
@@ -79,14 +79,14 @@ async def list_members(cluster: VirtualCluster) -> tuple[Member, ...]:
 
 
 def require_voter(cluster: VirtualCluster, member: Member, observation: str) -> None:
-    if member.number not in cluster.committed.voters | cluster.committed.removed:
+    if member.number not in cluster.committed.all_voters | cluster.committed.removed:
         cluster.findings.append(
             Finding("members", f"server {member.number} {observation}, but no such change is committed")
         )
 
 
-async def add(cluster: VirtualCluster, url: str, as_learner: bool) -> None:
-    """Add a member, start it, and promote it if it was added as a learner."""
+async def add(cluster: VirtualCluster, url: str, as_learner: bool, instead_of: VirtualServer | None = None) -> None:
+    """Add a member, start it, and promote it if it was added as a learner: perhaps `instead_of` a voter."""
     await retry(cluster, f"member add {url}", lambda api: api.add_member((url,), as_learner), errors.peer_url_exists())
     added = [member for member in await list_members(cluster) if member.peer_urls == (url,)]
     if len(added) != 1:
@@ -104,12 +104,27 @@ async def add(cluster: VirtualCluster, url: str, as_learner: bool) -> None:
     while server.latest is None:
         await asyncio.sleep(RETRY_DELAY_S)
         server.options = options()  # for the next attempt: the other servers may be gone
+    if as_learner and instead_of and instead_of.latest:
+        await exchange(cluster, member, instead_of.latest.configuration.me)
     if as_learner:
         final_errors = (errors.member_not_learner(), errors.member_not_found())
         if await retry(
             cluster, f"member promote {server.name}", lambda api: api.promote_member(member.id), *final_errors
         ):
             require_voter(cluster, member, "was promoted")
+
+
+async def exchange(cluster: VirtualCluster, new: Member, old: Member) -> None:
+    """Promote a learner and remove a voter by joint consensus, unless that is refused for good."""
+    cluster.may_be_removed.add(old.number)
+    final_errors = (errors.member_not_learner(), errors.member_not_found(), errors.bad_leader_transferee())
+
+    async def request(api: NodeBackend) -> None:
+        await with_etcd_errors(api.node.change_voters(add=[new.id], remove=[old.id]))
+
+    if await retry(cluster, f"exchange {old.name} for server {new.number}", request, *final_errors):
+        require_voter(cluster, new, "was exchanged for a voter")
+        cluster.counts["joint changes"] += 1
 
 
 async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) -> bool:
@@ -138,12 +153,20 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
 # The faults of the schedule
 
 
-async def addition(cluster: VirtualCluster, fault: Fault) -> None:
-    """Add a server, if the cluster may still grow. The additions of other operators count, finished or not."""
+def may_grow(cluster: VirtualCluster) -> bool:
+    """The additions of other operators count, finished or not."""
     pending = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
-    if cluster.servers + pending < cluster.founders + SPARES:
-        cluster.counts["new machines"] += 1
-        await add(cluster, f"http://new{cluster.counts['new machines']}:1", as_learner=fault.amount < 0.5)
+    return cluster.servers + pending < cluster.founders + SPARES
+
+
+def new_url(cluster: VirtualCluster) -> str:
+    cluster.counts["new machines"] += 1
+    return f"http://new{cluster.counts['new machines']}:1"
+
+
+async def addition(cluster: VirtualCluster, fault: Fault) -> None:
+    if may_grow(cluster):
+        await add(cluster, new_url(cluster), as_learner=fault.amount < 0.5)
 
 
 async def removal(cluster: VirtualCluster, fault: Fault) -> None:
@@ -159,6 +182,12 @@ async def migration(cluster: VirtualCluster, fault: Fault) -> None:
     await asyncio.sleep(fault.seconds / 2)
     if cluster.servers >= cluster.founders:
         await remove(cluster, old, attempts=5)
+
+
+async def joint_change(cluster: VirtualCluster, fault: Fault) -> None:
+    """Add a learner, and exchange it for a voter in one step."""
+    if may_grow(cluster):
+        await add(cluster, new_url(cluster), as_learner=True, instead_of=cluster.active[fault.victim])
 
 
 async def replacement(cluster: VirtualCluster, fault: Fault) -> None:
@@ -194,7 +223,7 @@ async def move(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def any_change(cluster: VirtualCluster, fault: Fault) -> None:
-    change = cluster.random.choice((addition, removal, removal, migration, migration, move))
+    change = cluster.random.choice((addition, removal, removal, migration, migration, move, joint_change))
     await change(cluster, fault._replace(victim=cluster.random.randrange(cluster.servers)))
 
 

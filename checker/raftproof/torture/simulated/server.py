@@ -15,12 +15,12 @@ from msgspec.structs import replace
 from structlog.contextvars import bind_contextvars, merge_contextvars
 
 from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.errors import DiskError, RequestFailedError
+from raftimpl.node.limits import Limits, Timing
 from raftimpl.server.backend import NodeBackend
-from raftimpl.server.config.limits import Limits, Timing
 from raftimpl.server.config.options import ServerOptions, configuration_of, url_of
-from raftimpl.server.errors import DiskError
-from raftimpl.server.node.recorder import Recorder
-from raftimpl.server.process import Build, Server, started, transfer_leadership
+from raftimpl.server.process import Build, Server, started
 from raftimpl.store import errors
 from raftimpl.store.errors import RequestError
 from raftproof.torture.simulated.disk import ProcessSystem, VirtualDisk
@@ -57,35 +57,27 @@ class TraceFile(io.BytesIO):
         pass
 
 
-class VirtualServer:
-    """A machine with its disk and its options. The host in its peer URL is its name in the network.
+class VirtualHost:
+    """A machine with its disk, on which one process at a time runs `serve`. `host_name` is its name in the network.
 
-    `latest` is the server of the last process that has started completely. `on_start` is called in each such process,
-    `on_error` when an error has ended one.
+    `on_error` is called when an error has ended a process.
     """
 
-    def __init__(self, options: ServerOptions, build: Build, network: VirtualNetwork, seed: str) -> None:
-        self.options = options
-        self.name = options.name
-        self.host_name = url_of("listen-peer-urls", self.url).host
+    def __init__(self, name: str, host_name: str, network: VirtualNetwork, seed: str) -> None:
+        self.name = name
+        self.host_name = host_name
         self.host = Host(asyncio.get_running_loop())
         self.disk = VirtualDisk()
-        self.limits = LIMITS
-        self.trace = TraceFile()
-        self.recorder: Recorder | None = None
         self.process: NetworkedProcess | None = None
-        self.latest: Server | None = None
         self.is_serving = False
         self.error: BaseException | None = None
-        self.on_start: Callable[[Server], None] = lambda _: None
         self.on_error: Callable[[BaseException], None] = lambda _: None
-        self._build = build
         self._network = network
-        self._random = Random(f"{seed}/{self.name}")
+        self._random = Random(f"{seed}/{name}")
 
-    @property
-    def url(self) -> str:
-        return self.options.listen_peer_urls
+    async def serve(self, system: ProcessSystem) -> None:
+        """Run until `_stop_requested` is set."""
+        raise NotImplementedError
 
     def start(self) -> None:
         """Start a process, unless there is one."""
@@ -112,6 +104,51 @@ class VirtualServer:
         self.kill(self._random.uniform(0, MAX_UNNOTICED_S))
         self.disk.root = self.disk.root.after_power_loss(self._random)
 
+    async def _run(self, process: NetworkedProcess) -> None:
+        bind_contextvars(server=self.name)
+        system = ProcessSystem(self.disk, process, Random(self._random.random()))
+        try:
+            await self.serve(system)
+        except Exception as error:
+            self._end(process, error)
+        else:
+            self._end(process, None)
+
+    def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
+        error = context.get("exception")
+        if error and not isinstance(
+            error, RequestError | RequestFailedError | DiskError
+        ):  # these are results of abandoned calls
+            self._end(process, error)
+
+    def _end(self, process: asyncio.AbstractEventLoop, error: BaseException | None) -> None:
+        if process is self.process:  # otherwise, it was killed
+            self.kill()
+            self.error = error
+            if error:
+                self.on_error(error)
+
+
+class VirtualServer(VirtualHost):
+    """A machine with an etcd server, and its options.
+
+    `latest` is the server of the last process that has started completely. `on_start` is called in each such process.
+    """
+
+    def __init__(self, options: ServerOptions, build: Build, network: VirtualNetwork, seed: str) -> None:
+        super().__init__(options.name, url_of("listen-peer-urls", options.listen_peer_urls).host, network, seed)
+        self.options = options
+        self.limits = LIMITS
+        self.trace = TraceFile()
+        self.recorder: Recorder | None = None
+        self.latest: Server | None = None
+        self.on_start: Callable[[Server], None] = lambda _: None
+        self._build = build
+
+    @property
+    def url(self) -> str:
+        return self.options.listen_peer_urls
+
     async def call(self, request: Callable[[NodeBackend], Coroutine[Any, Any, T]]) -> T:
         """Run a client's request in the server. Raises RefusedError or UnknownOutcomeError."""
         if not (self.process and self.latest and self.is_serving):
@@ -125,42 +162,23 @@ class VirtualServer:
                 raise UnknownOutcomeError(error.text) from error
             raise RefusedError(error.text) from error
 
-    async def _run(self, process: NetworkedProcess) -> None:
-        bind_contextvars(server=self.name)
-        system = ProcessSystem(self.disk, process, Random(self._random.random()))
+    async def serve(self, system: ProcessSystem) -> None:
         timing = SLOW_MACHINE_TIMING if self._random.random() < SLOW_MACHINE_PROBABILITY else TIMING
-        try:
-            configuration = configuration_of(self.options, system)._replace(timing=timing, limits=self.limits)
-            async with started(configuration, self._build, system, lambda _: self.recorder) as server:
-                await self._serve(server)
-        except Exception as error:
-            self._end(process, error)
-        else:
-            self._end(process, None)
+        configuration = configuration_of(self.options, system)._replace(timing=timing, limits=self.limits)
+        async with started(configuration, self._build, system, lambda _: self.recorder) as server:
+            await self._serve(server)
 
     async def _serve(self, server: Server) -> None:
-        server.node.stops_at_contradictions = True
+        server.driver.stops_at_contradictions = True
         self.on_start(server)
         self.latest = server
         self.is_serving = True
         stop_requested = asyncio.create_task(self._stop_requested.wait())
         await asyncio.wait([server.running, stop_requested], return_when=asyncio.FIRST_COMPLETED)
         if not server.running.done():
-            await transfer_leadership(server.node)
+            await server.node.resign()
         self.is_serving = False
         await asyncio.sleep(SHUTDOWN_S)
-
-    def _on_unhandled_error(self, process: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
-        error = context.get("exception")
-        if error and not isinstance(error, RequestError | DiskError):  # these are results of abandoned calls
-            self._end(process, error)
-
-    def _end(self, process: asyncio.AbstractEventLoop, error: BaseException | None) -> None:
-        if process is self.process:  # otherwise, it was killed
-            self.kill()
-            self.error = error
-            if error:
-                self.on_error(error)
 
 
 def options_for(name: str, url: str, others: Iterable[str], **more: Any) -> ServerOptions:

@@ -11,7 +11,6 @@ from typing import Any
 
 from raftimpl.etcd import conversion
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.failures import report_failure
 from raftimpl.etcd.fairness import in_slices, turn
 from raftimpl.etcd.proto import election_pb2 as election
 from raftimpl.etcd.proto import lock_pb2
@@ -21,6 +20,7 @@ from raftimpl.etcd.service import header, one_by_one
 from raftimpl.etcd.services.kv import KV, LARGE_READ_KEYS
 from raftimpl.etcd.services.lease import Lease
 from raftimpl.etcd.watch.service import Watch
+from raftimpl.net.failures import report_failure
 from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.requests import Range, RangeResponse, SortOrder, SortTarget
 

@@ -9,8 +9,8 @@ from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import PAUSE_RATIO, in_slices, turn, wait_for_capacity
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import DEFAULTS, ENVELOPE_BYTES, ApiOptions, header
+from raftimpl.steps import Steps, result_of
 from raftimpl.store.checks import check, is_read_only
-from raftimpl.store.contents import Steps, result_of
 from raftimpl.store.errors import Code, RequestError
 from raftimpl.store.operations import KEYS_PER_OPERATION
 from raftimpl.store.requests import Compact, DeleteRange, Put, Range, Response, Txn

@@ -9,9 +9,10 @@ from raftimpl.etcd.backend import Backend
 from raftimpl.etcd.fairness import Pace, in_slices, turn
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.service import header, not_supported
+from raftimpl.node.records import Member
 from raftimpl.store import errors
 from raftimpl.store.errors import Code, RequestError
-from raftimpl.store.requests import Alarm, Member
+from raftimpl.store.requests import Alarm
 from raftimpl.store.snapshots import StoreSnapshot
 
 ETCD_VERSION = "3.5.36"

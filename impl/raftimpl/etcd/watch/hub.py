@@ -6,9 +6,9 @@ from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
 from raftimpl.etcd.backend import Backend
-from raftimpl.etcd.failures import report_failure
 from raftimpl.etcd.fairness import Pace, in_slices
 from raftimpl.etcd.watch.index import Watcher, WatchIndex, indexed
+from raftimpl.net.failures import report_failure
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Event
 

@@ -10,7 +10,8 @@ from typing import NamedTuple, Protocol
 
 from raftimpl.etcd.fairness import Pace
 from raftimpl.etcd.watch.range_tree import FROM_KEY, RangeTree
-from raftimpl.store.contents import STEP, Steps
+from raftimpl.steps import Steps
+from raftimpl.store.contents import STEP
 from raftimpl.store.requests import Event
 
 EVENT_BYTES = 200

@@ -21,7 +21,7 @@ from raftimpl.etcd.service import DEFAULTS, header
 from raftimpl.etcd.watch.hub import EVENTS_PER_TURN, WATCHES_AT_ONCE, WatchHub
 from raftimpl.etcd.watch.index import EventBatch, Watcher, WatchIndex, indexed, size_of
 from raftimpl.http2.budgets import SharedBudgets
-from raftimpl.store.contents import Steps
+from raftimpl.steps import Steps
 from raftimpl.store.requests import Event
 
 MAX_QUEUE_BYTES = 2 * 1024 * 1024

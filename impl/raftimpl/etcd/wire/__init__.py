@@ -1,1 +1,1 @@
-"""The wire protocols of the client port: gRPC, HTTP, JSON and TLS."""
+"""The wire protocols of the client port: gRPC, HTTP and JSON."""

@@ -9,13 +9,13 @@ from collections.abc import Iterable
 from functools import partial
 from typing import Any, cast
 
-from raftimpl.etcd.failures import RateLimitedWarning, report_failure
 from raftimpl.etcd.wire.http_server import Application, HttpConnection
-from raftimpl.etcd.wire.listener import Address, Listener
 from raftimpl.http2 import budgets
 from raftimpl.http2.budgets import SharedBudgets
 from raftimpl.http2.frames import PREFACE
 from raftimpl.http2.transport import Accept, Http2Connection
+from raftimpl.net.failures import RateLimitedWarning, report_failure
+from raftimpl.net.listener import Address, Listener
 
 HTTP1_LINE = re.compile(rb"[^ ]+ [^ ]+ HTTP/1\.[01]\r?\n")
 

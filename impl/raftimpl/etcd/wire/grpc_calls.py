@@ -12,12 +12,12 @@ from urllib.parse import quote
 
 from google.protobuf.message import DecodeError, Message
 
-from raftimpl.etcd.failures import report
 from raftimpl.etcd.fairness import CONNECTION, wait_for_capacity
 from raftimpl.etcd.service import CallKind, Leadership, Method, no_authentication, not_supported
 from raftimpl.http2.headers import Headers, encode
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
+from raftimpl.net.failures import report
 from raftimpl.store import errors
 from raftimpl.store.errors import Code, RequestError
 

@@ -12,7 +12,6 @@ import wsproto.events as ws
 from wsproto.frame_protocol import CloseReason
 from wsproto.utilities import RemoteProtocolError
 
-from raftimpl.etcd.failures import report
 from raftimpl.etcd.fairness import CONNECTION, Pace, turn, wait_for_capacity
 from raftimpl.http2 import budgets
 from raftimpl.http2.budgets import MAX_HEADER_BYTES, BudgetExceededError, SharedBudgets
@@ -20,6 +19,7 @@ from raftimpl.http2.frames import ErrorCode
 from raftimpl.http2.headers import Headers, encode
 from raftimpl.http2.protocol import Stream
 from raftimpl.http2.transport import Http2Connection, StreamHandler
+from raftimpl.net.failures import report
 
 PLAIN_TEXT = "text/plain; charset=utf-8"
 

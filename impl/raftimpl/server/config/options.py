@@ -1,27 +1,26 @@
 """The options of a server, with etcd's names, from the command line or a file."""
 
-import hashlib
 from collections.abc import Iterator, Mapping, Sequence
-from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, NamedTuple
-from urllib.parse import urlsplit
 
 import msgspec
 import yaml
 from msgspec.structs import replace
 
-from raftimpl.core.raft import MAX_SERVERS
-from raftimpl.core.types import RaftError
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
-from raftimpl.etcd.wire.tls import TlsFiles
+from raftimpl.logs import LEVELS
+from raftimpl.net.tls import TlsFiles
+from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, founders, parse_url
+from raftimpl.node.errors import ConfigurationError
+from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.records import Member
+from raftimpl.node.storage.data_dir import Members, recorded_members
+from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
+from raftimpl.node.transport.tls import is_expired, require_usable
+from raftimpl.server.compactor import Retention
 from raftimpl.server.config.etcd_options import UNSUPPORTED, WITHOUT_EFFECT, duration_s, flattened, lookup
-from raftimpl.server.config.limits import Limits, Retention, Timing
-from raftimpl.server.logs import LEVELS
-from raftimpl.server.storage.data_dir import Members, recorded_members
-from raftimpl.server.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.store.checks import MAX_OPERATIONS
-from raftimpl.store.requests import Member
 
 # The same limits as in etcd.
 MAX_ELECTION_TIMEOUT_MS = 50_000
@@ -29,10 +28,6 @@ MIN_PROGRESS_INTERVAL_S = 0.1
 
 MAX_REQUEST_BYTES = 10 << 20
 """The largest --max-request-bytes that etcd recommends. Such a request fits into one message between servers."""
-
-
-class ConfigurationError(RaftError):
-    """Invalid server options. The text names the option and the expected value."""
 
 
 class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", forbid_unknown_fields=True):
@@ -77,26 +72,6 @@ class ServerOptions(msgspec.Struct, frozen=True, kw_only=True, rename="kebab", f
     notes: tuple[str, ...] = ()
 
 
-class Url(NamedTuple):
-    """A URL to listen on or to connect to."""
-
-    scheme: str
-    host: str
-    port: int
-
-    def __str__(self) -> str:
-        host = f"[{self.host}]" if ":" in self.host else self.host
-        return f"{self.scheme}://{host}:{self.port}"
-
-    @property
-    def is_loopback(self) -> bool:
-        """Whether only this machine can reach it."""
-        try:
-            return ip_address(self.host).is_loopback
-        except ValueError:
-            return self.host == "localhost"
-
-
 class ServerConfiguration(NamedTuple):
     """The complete and valid configuration of a server.
 
@@ -121,6 +96,35 @@ class ServerConfiguration(NamedTuple):
     @property
     def me(self) -> Member:
         return self.members.me
+
+    @property
+    def of_node(self) -> NodeConfiguration:
+        return NodeConfiguration(
+            self.members,
+            self.joins,
+            self.data_dir,
+            self.listen_peers,
+            self.timing,
+            self.limits,
+            self.peer_tls,
+            pre_vote=self.options.pre_vote,
+            force_new_cluster=self.options.force_new_cluster,
+            keeps_quorum=self.options.strict_reconfig_check,
+            max_learners=1,  # as in etcd
+            client_urls=tuple(map(str, self.client_urls)),
+            listen_option="--listen-peer-urls",
+        )
+
+    def check_tls_files(self) -> list[str]:
+        """Return warnings about the TLS files. Raises ConfigurationError, naming the options, unless all are usable."""
+        warnings = []
+        for prefix, files in (("", self.client_tls), ("peer-", self.peer_tls)):
+            if files:
+                require_usable(files, f"--{prefix}{{}}-file")
+            if files and is_expired(files):
+                expired = "the certificate has expired, so clients may refuse to connect"
+                warnings.append(f"--{prefix}cert-file {files.cert}: {expired}")
+        return warnings
 
     def warnings(self) -> Iterator[str]:
         yield from self.options.notes
@@ -229,7 +233,6 @@ def with_options(recorded: Members, options: ServerOptions) -> Members:
 
     A single server that never got a name, as after a restore with --data-dir alone, takes the one in the options.
     """
-    given = {server.name: server.peer_urls for server in members_of(options).servers}
     if len(recorded.servers) == 1 and recorded.me.name == ServerOptions().name:
         recorded = recorded.with_me(replace(recorded.me, name=options.name))
     if recorded.me.name != options.name:
@@ -237,8 +240,7 @@ def with_options(recorded: Members, options: ServerOptions) -> Members:
             f"{data_dir_of(options)} belongs to server {recorded.me.name}, not {options.name}: use its name, or another"
             " --data-dir"
         )
-    known = (replace(server, peer_urls=given.get(server.name, server.peer_urls)) for server in recorded.servers)
-    return replace(recorded, servers=tuple(known))
+    return at_new_urls(recorded, members_of(options))
 
 
 def api_options_of(options: ServerOptions) -> ApiOptions:
@@ -279,15 +281,12 @@ def members_of(options: ServerOptions, restored: str = "") -> Members:
     """
     for problem in problems(options):
         raise ConfigurationError(problem)
-    options = replace(options, initial_cluster_token=options.initial_cluster_token + restored)
-    servers = tuple(servers_of(options))
-    names = [server.name for server in servers]
-    if options.name not in names:
+    urls = initial_cluster(options)
+    if options.name not in urls:
         raise ConfigurationError(
-            f"invalid --name {options.name}: expected a server in --initial-cluster, {', '.join(names)}"
+            f"invalid --name {options.name}: expected a server in --initial-cluster, {', '.join(sorted(urls))}"
         )
-    cluster_id = id_of(options.initial_cluster_token, *names)
-    return Members(cluster_id, names.index(options.name), len(servers), servers)
+    return founders("--initial-cluster", urls, options.name, options.initial_cluster_token + restored)
 
 
 def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condition for each value
@@ -316,8 +315,8 @@ def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condi
         yield f"invalid --log-level {options.log_level!r}: expected one of {', '.join(LEVELS)}"
 
 
-def servers_of(options: ServerOptions) -> Iterator[Member]:
-    """Yield the servers of the cluster, sorted by name, so that all servers use the same numbers."""
+def initial_cluster(options: ServerOptions) -> dict[str, list[Url]]:
+    """Return the peer URLs of the first members, by name."""
     initial = options.initial_cluster or f"{options.name}={options.initial_advertise_peer_urls}"
     option = "initial-cluster" if options.initial_cluster else "initial-advertise-peer-urls"
     found: dict[str, list[Url]] = {}
@@ -326,22 +325,7 @@ def servers_of(options: ServerOptions) -> Iterator[Member]:
         if not separator or not name.strip():
             raise ConfigurationError(f"invalid --initial-cluster {part!r}: expected name=http://host:port")
         found.setdefault(name.strip(), []).append(url_of(option, url))
-    addresses = [address for urls in found.values() for address in urls]
-    for address in addresses:
-        if addresses.count(address) > 1:
-            raise ConfigurationError(
-                f"invalid --initial-cluster: {address} occurs twice; each server needs its own URL"
-            )
-    if len(found) > MAX_SERVERS:
-        raise ConfigurationError(f"invalid --initial-cluster: expected 1 to {MAX_SERVERS} servers, got {len(found)}")
-    for number, (name, urls) in enumerate(sorted(found.items())):
-        yield Member(number, id_of(options.initial_cluster_token, "member", name), name, tuple(map(str, urls)))
-
-
-def id_of(*texts: str) -> int:
-    """Return a number from 1 to 2^64 - 1 that depends only on these texts."""
-    digest = hashlib.sha256("\0".join(texts).encode()).digest()
-    return int.from_bytes(digest[:8]) or 1
+    return found
 
 
 def urls_of(option: str, text: str) -> tuple[Url, ...]:
@@ -349,21 +333,7 @@ def urls_of(option: str, text: str) -> tuple[Url, ...]:
 
 
 def url_of(option: str, text: str) -> Url:
-    try:
-        parts = urlsplit(text.strip())
-        port = parts.port
-    except ValueError as error:
-        raise ConfigurationError(f"invalid --{option} {text!r}: {error}") from error
-    if parts.scheme not in ("http", "https") or not parts.hostname or port is None or parts.path not in ("", "/"):
-        raise ConfigurationError(f"invalid --{option} {text!r}: expected http://host:port or https://host:port")
-    try:
-        parts.hostname.encode("idna")  # the resolver would raise UnicodeError, not OSError
-        is_valid = parts.hostname.isprintable()
-    except UnicodeError:
-        is_valid = False
-    if not is_valid:
-        raise ConfigurationError(f"invalid --{option} {text!r}: expected an IP address or a host name")
-    return Url(parts.scheme, parts.hostname, port)
+    return parse_url(f"--{option}", text)
 
 
 def tls_files(prefix: str, cert: str, key: str, trusted_ca: str, requires_certificate: bool) -> TlsFiles | None:

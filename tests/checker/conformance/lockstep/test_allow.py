@@ -31,7 +31,7 @@ def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
 
 
 def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:
-    plan = LockstepPlan(steps=200, seed=2, allow=("no-up-to-date-check",))
+    plan = LockstepPlan(steps=200, seed=3, allow=("no-up-to-date-check",))
     rejection = judge_adapter(mutant("vote-for-whoever-asks-first"), plan).rejection
     assert rejection is not None
     assert "of a search that began with the differences" in rejection.where

@@ -30,16 +30,16 @@ def test_the_reference_is_accepted(network: Network, servers: int) -> None:
 def test_much_happens() -> None:
     outcome = drive(ReferenceAdapter(), LockstepPlan(seed=1))
     assert dict(outcome.figures) == {
-        "elections begun": 287,
-        "elections won": 37,
-        "votes given": 96,
-        "client entries taken": 98,
-        "entries replicated": 190,
-        "entries committed": 95,
-        "entries overwritten": 40,
-        "snapshots installed": 5,
-        "reads answered": 18,
-        "restarts": 70,
+        "elections begun": 298,
+        "elections won": 43,
+        "votes given": 114,
+        "client entries taken": 141,
+        "entries replicated": 188,
+        "entries committed": 94,
+        "entries overwritten": 90,
+        "snapshots installed": 2,
+        "reads answered": 16,
+        "restarts": 80,
         "recoveries": 5,
     }
     with_changes = drive(ReferenceAdapter(), LockstepPlan(seed=1, spares=2)).figures

@@ -71,7 +71,7 @@ def test_the_report_names_what_the_adapter_lacks() -> None:
     [("read", "reads answered"), ("change", "membership changes"), ("propose", "did not recover")],
 )
 def test_an_adapter_that_ignores_a_request_is_not_accepted(ignored: str, figure: str) -> None:
-    adapter = Changed(lambda request, ask: {"steps": []} if request["do"] == ignored else ask(request))
+    adapter = Changed(lambda request, ask: {"steps": []} if request["do"].startswith(ignored) else ask(request))
     judgement = judged(adapter, 0.015)
     assert judgement.verdict == "inconclusive"
     assert figure in judgement.why

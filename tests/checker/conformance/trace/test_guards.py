@@ -21,6 +21,7 @@ from tests.checker.conformance.trace.stories import (
     gets,
     header,
     log,
+    message,
     state,
     step,
     success,
@@ -37,6 +38,8 @@ NEXT = entry(1, "remove c", configuration={"voters": ["a", "b", "d"]})
 def told(commit: int, link: str, term: int, index: int, last_term: int) -> Record:
     return {**ask(link, term, index, last_term), "commit": commit, "commit_term": 1}
 
+
+READ_ANSWER = message("Other", "ab", 1, what="the answer to a read", commit=1, commit_term=1)
 
 CHANGED = [
     *COMMITMENT,
@@ -96,6 +99,7 @@ REJECTED: list[tuple[str, str, list[Record]]] = [
         "it knows so",
         [*COMMITMENT[:-2], step("b", "timeout", state(2, "b", "candidate", 0, 1), told(1, "bc", 2, 1, 1))],
     ),
+    ("TellCommitted", "it knows so", [*ELECTION, step("a", "other", state(1, "a", "leader", 0, 1), READ_ANSWER)]),
     (
         "LearnCommitted",
         "it has the entry",
@@ -148,6 +152,18 @@ def test_a_guard_that_is_not_true(rule: str, guard: str, records: list[Record], 
     assert judgement.rejection.rule == rule, str(judgement)
     assert guard in judgement.rejection.reason
     assert judgement.checked == len(records) - 1
+
+
+@pytest.mark.parametrize(("answer", "verdict"), [(READ_ANSWER, "accept"), (message("Other", "ab", 1), "reject")])
+def test_any_message_may_tell_a_committed_entry(answer: Record, verdict: str, tmp_path: Path) -> None:
+    """The followers of raft-rs commit the index in the answer to a read."""
+    answered = [
+        step("a", "other", state(1, "a", "leader", 1, 1), answer),
+        gets(answer, state(1, "a", "follower", 1, 1)),
+    ]
+    file = tmp_path / "trace.jsonl"
+    file.write_text("".join(json.dumps(record) + "\n" for record in [header(), *COMMITMENT[:-1], *answered]), "utf-8")
+    assert judge_trace(file, strict=True).verdict == verdict
 
 
 def test_a_change_is_not_applied_before_it_is_committed(tmp_path: Path) -> None:

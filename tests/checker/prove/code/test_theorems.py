@@ -26,12 +26,13 @@ UNSAFE = {
     "RequestVote": "vote-for-whoever-asks-first compare-index-only compare-term-only never-persist-vote "
     "persist-vote-later send-before-persist forget-log last-term-of-no-entry sticky-server-grants-votes "
     "never-reset-timer",
-    "RequestVoteResponse": "count-old-votes half-rounded-down half-rounded-up members-from-file",
+    "RequestVoteResponse": "count-old-votes half-rounded-down half-rounded-up members-from-file "
+    "joint-election-by-union",
     "AppendEntriesResponse": "commit-old-terms count-old-refusals match-goes-back every-rejection-backs-up "
-    "count-learners old-term-confirms-read",
+    "count-learners old-term-confirms-read joint-commit-by-new-voters",
     "InstallSnapshot": "step-down-clears-vote snapshot-sets-term snapshot-drops-suffix install-stale-snapshot "
     "snapshot-keeps-conflict snapshot-keeps-old-members snapshot-not-restored",
-    "HeartbeatTimeout": "snapshot-one-too-late unlimited-batch",
+    "HeartbeatTimeout": "snapshot-one-too-late unlimited-batch leave-joint-early",
     "CheckQuorum": "step-aside-clears-vote isolated-leader-stays",
     "ReadRequest": "read-before-own-commit late-heartbeat-confirms read-without-confirming learner-confirms-leader "
     "read-locally-without-leader",
@@ -83,7 +84,8 @@ def test_an_unsafe_mutant_is_refuted(name: str) -> None:
 
 
 def test_all_unsafe_mutants_are_tried() -> None:
-    unsafe = {name for name, each in MUTANTS.items() if each.violates not in (None, "Progress", "Availability")}
+    not_proved = (None, "Progress", "Availability", "Flow Is Controlled")
+    unsafe = {name for name, each in MUTANTS.items() if each.violates not in not_proved}
     assert THEOREM_OF.keys() == unsafe
 
 
@@ -150,11 +152,15 @@ def test_the_proof_stops_at_the_first_refutation() -> None:
 
 
 def test_a_server_uses_the_rules_only_as_the_proof_does() -> None:
-    trees = [ast.parse(file.read_text()) for file in (ROOT / "impl/raftimpl/server").rglob("*.py")]
+    trees = [
+        ast.parse(file.read_text())
+        for part in ("node", "server")
+        for file in (ROOT / "impl/raftimpl" / part).rglob("*.py")
+    ]
     nodes = [node for tree in trees for node in ast.walk(tree)]
     used = {node.attr for node in nodes if isinstance(node, ast.Attribute) and ast.unparse(node.value).endswith("raft")}
     assert used == {"start", "step", "first_configuration", *QUESTIONS}
-    (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "build.raft")
+    (made,) = (node for node in nodes if isinstance(node, ast.Call) and ast.unparse(node.func) == "parts.raft")
     shape = made_with(lambda *positional, **keywords: (len(positional), list(keywords)), **OPTIONS)
     assert (len(made.args), [each.arg for each in made.keywords]) == shape
 
@@ -199,4 +205,4 @@ def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> 
 def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())
     for part in (argument.quorums_intersect, argument.every_step_refines, *argument.safety_parts()):
-        assert [path.proves(False) for _ in path.explore(part)] == [False]
+        assert {path.proves(False) for _ in path.explore(part)} == {False}

@@ -12,7 +12,7 @@ from raftimpl.etcd.wire.gateway import one_by_one
 from raftimpl.http2 import budgets
 from raftimpl.store.requests import Put
 from tests.impl.etcd.local_backend import LocalBackend
-from tests.impl.server.node.cluster import in_virtual_time
+from tests.impl.node.driver.cluster import in_virtual_time
 
 WATCHES = 50
 VALUE_BYTES = 100_000

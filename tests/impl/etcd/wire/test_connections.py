@@ -15,14 +15,13 @@ from typing import Any
 import pytest
 from structlog.testing import capture_logs
 
-from raftimpl.etcd import failures
 from raftimpl.etcd.api import ApiServer
 from raftimpl.etcd.proto import rpc_pb2 as rpc
-from raftimpl.etcd.wire import listener
-from raftimpl.etcd.wire.tls import TlsFiles
 from raftimpl.http2 import frames as h2
 from raftimpl.http2.frames import PREFACE, settings
 from raftimpl.http2.headers import HeaderDecoder
+from raftimpl.net import failures, listener
+from raftimpl.net.tls import TlsFiles
 from raftproof.torture.processes.ports import free_ports
 from tests.impl.etcd.api_server import Served, eventually, run, served
 from tests.impl.etcd.local_backend import LocalBackend

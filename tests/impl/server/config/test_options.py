@@ -4,15 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from raftimpl.server.config.limits import Timing
-from raftimpl.server.config.options import (
-    ConfigurationError,
-    ServerConfiguration,
-    ServerOptions,
-    configuration_of,
-    options_in,
-    options_of,
-)
+from raftimpl.node.errors import ConfigurationError
+from raftimpl.node.limits import Timing
+from raftimpl.server.config.options import ServerConfiguration, ServerOptions, configuration_of, options_in, options_of
 
 THREE = "s1=http://10.0.0.1:2380,s2=http://10.0.0.2:2380,s3=http://10.0.0.3:2380"
 
@@ -91,7 +85,7 @@ FAULTS: list[tuple[dict[str, object], str]] = [
     ({"name": "s9", "initial_cluster": THREE}, "invalid --name s9: expected a server in --initial-cluster, s1, s2, s3"),
     ({"initial_cluster": "s1"}, "invalid --initial-cluster 's1': expected name=http://host:port"),
     ({"initial_cluster": "s1=10.0.0.1:2380"}, "invalid --initial-cluster '10.0.0.1:2380': expected http://host:port"),
-    ({"initial_cluster": ",".join(f"s{i}=http://h{i}:1" for i in range(10))}, "expected 1 to 9 servers, got 10"),
+    ({"name": "0", "initial_cluster": ",".join(f"{i}=http://h{i}:1" for i in range(10))}, "1 to 9 servers, got 10"),
     ({"listen_client_urls": "http://localhost"}, "invalid --listen-client-urls 'http://localhost': expected http:"),
     (
         {"listen_client_urls": "http://localhost:99999"},

@@ -37,7 +37,7 @@ pub struct Members {
     pub learners: BTreeSet<Id>,
 }
 
-/// The content of a message. In those of elections, `commit` is 0 unless the library tells a committed entry there.
+/// The content of a message. Beside `commit_term`, `commit` is 0 unless the library tells a committed entry there.
 #[derive(Serialize)]
 #[serde(tag = "type")]
 pub enum Body {
@@ -51,7 +51,7 @@ pub enum Body {
     HeartbeatResponse,
     InstallSnapshot { index: u64, index_term: u64, configuration: Option<Members> },
     TimeoutNow,
-    Other { what: String },
+    Other { what: String, commit: u64, commit_term: u64 },
 }
 
 pub(crate) fn message_json(id: usize, from: Id, to: Id, term: u64, body: &Body) -> Value {

@@ -1,0 +1,56 @@
+"""The library against PySyncObj: commands a second of a counter on three processes, with clients in the leader's.
+
+The two do not promise the same. We fsync each command on a majority before its result; PySyncObj never fsyncs.
+
+    python -m benchmarks.library
+"""
+
+import subprocess
+import sys
+from collections.abc import Sequence
+from contextlib import ExitStack
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from adapters.toolchains import python_command
+from raftproof.torture.processes.ports import free_ports
+
+COUNTERS = Path(__file__).with_name("counters")
+CLIENTS = (1, 64, 1_000)
+SECONDS = 4
+
+
+def measured(command: Sequence[str]) -> list[float]:
+    """Return the commands a second for each number of CLIENTS."""
+    ports = list(map(str, free_ports(3)))
+    with TemporaryDirectory() as folder, ExitStack() as stack:
+        nodes = []
+        for number in "012":
+            pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.DEVNULL}
+            nodes.append(stack.enter_context(subprocess.Popen([*command, number, folder, *ports], text=True, **pipes)))
+            stack.callback(nodes[-1].kill)
+        for node in nodes:
+            node.stdout.readline()
+        rates = []
+        for clients in CLIENTS:
+            for node in nodes:
+                print(clients, SECONDS, file=node.stdin, flush=True)
+            rates.append(sum(float(node.stdout.readline()) for node in nodes))
+        return rates
+
+
+def main() -> None:
+    """Print a table of both libraries."""
+    pysyncobj = python_command(COUNTERS / "with_pysyncobj.py")
+    commands = {
+        "raftimpl, with fsync": [sys.executable, str(COUNTERS / "with_raftimpl.py")],
+        "PySyncObj, no fsync": [*pysyncobj, "batched"],
+        "the same, without batches": [*pysyncobj, "eager"],
+    }
+    print(f"{'clients':26}", *(f"{clients:8,}" for clients in CLIENTS))
+    for name, command in commands.items():
+        print(f"{name:26}", *(f"{rate:8,.0f}" for rate in measured(command)), flush=True)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,64 @@
+"""Mutants of flow control: they send too much, or stop sending."""
+
+from collections.abc import Collection
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.mutants.catalogue import NEXT_INDEX, ONLY_PROGRESS, mutant
+from raftspec import properties
+
+SNAPSHOT = Bounds(terms=1, entries=0, compactions=1, heartbeats=2, candidates={1: 0})
+
+
+@mutant(
+    properties.FLOW_IS_CONTROLLED,
+    Bounds(servers=2, terms=1, entries=1),
+    "this implementation: a follower behind a narrow link never caught up",
+    invisible=NEXT_INDEX,
+)
+class RepeatUnacknowledged(Raft):
+    """Each message repeats the entries that are not acknowledged yet."""
+
+    def after_sending(self, state: core.ServerState, outputs: tuple[core.Output, ...]) -> core.ServerState:
+        return state
+
+
+@mutant(
+    properties.FLOW_IS_CONTROLLED,
+    Bounds(servers=2, terms=1, entries=3, batch=1),
+    "etcd PR #14633",
+    invisible=NEXT_INDEX,
+)
+class FullWindowLeaks(Raft):
+    """When the window is full, each message still has one more entry."""
+
+    def entries_allowed(self, leader: core.ServerState, follower: int) -> int:
+        return max(super().entries_allowed(leader, follower), int(leader.flow[follower] is core.Flow.REPLICATE))
+
+
+@mutant(properties.FLOW_IS_CONTROLLED, SNAPSHOT, "redpanda PR #3245", invisible=NEXT_INDEX)
+class SnapshotAtEveryHeartbeat(Raft):
+    """A snapshot is sent again with each heartbeat, although it is still under way."""
+
+    def retrying_snapshots(self, state: core.ServerState, under_way: Collection[int]) -> core.ServerState:
+        return super().retrying_snapshots(state, ())
+
+
+@mutant(properties.PROGRESS, SNAPSHOT, "dgraph #2698", invisible=ONLY_PROGRESS)
+class LostSnapshotIsNeverRepeated(Raft):
+    """A leader waits forever for the acknowledgement of a snapshot that was lost."""
+
+    def retrying_snapshots(self, state: core.ServerState, under_way: Collection[int]) -> core.ServerState:
+        return state
+
+
+@mutant(properties.PROGRESS, Bounds(servers=2, terms=1, entries=0), "etcd raft PR #52", invisible=ONLY_PROGRESS)
+class HeartbeatEndsNoProbe(Raft):
+    """Only a new match_index ends a probe, so nothing follows one that was lost."""
+
+    def handle_acknowledgement(
+        self, state: core.ServerState, follower: int, response: core.AppendEntriesResponse
+    ) -> core.Step:
+        is_new = response.index > state.match_index[follower]
+        return super().handle_acknowledgement(state, follower, response) if is_new else core.Step(state)

@@ -1,0 +1,124 @@
+"""`torture_machine`: several runs of a state machine under faults, and their result."""
+
+import os
+from collections import Counter
+from collections.abc import Callable, Collection, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftimpl.node import ConfigurationError
+from raftproof.errors import UsageError
+from raftproof.torture.checks import Finding
+from raftproof.torture.machines.cluster import MachineCluster
+from raftproof.torture.machines.elsewhere import pickled, repeat_elsewhere
+from raftproof.torture.machines.ledger import Ledger
+from raftproof.torture.simulated import virtual_time
+from raftproof.torture.simulated.server import logging_to
+from raftproof.verdict import Verdict
+from raftproof.wording import counted
+
+SHOWN_COMMANDS = 8
+
+
+@dataclass(frozen=True)
+class MachineResult:
+    """The result of `torture_machine`. Its text is the report.
+
+    Attributes:
+        finding: The first fault of the machine, if any. Its `check` is the kind, such as "incomplete snapshot".
+        seed: That of the last run, which is the one with the finding.
+        commands: The commands before the finding, and its own, in words.
+        counts: The runs, and their commands, faults, crashes and restored snapshots.
+    """
+
+    finding: Finding | None
+    seed: int
+    commands: Sequence[str]
+    counts: Counter[str]
+
+    @property
+    def verdict(self) -> Verdict:
+        """ "violated", "not violated", or "inconclusive" if a check could not run."""
+        if self.finding is None:
+            return "not violated"
+        return "inconclusive" if self.finding.is_inconclusive else "violated"
+
+    def __str__(self) -> str:
+        figures = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
+        if self.finding is None:
+            return f"NOT VIOLATED: all copies of the machine agree in {figures}"
+        numbered = list(enumerate(self.commands, 1))[-SHOWN_COMMANDS:]
+        return "\n".join(
+            [
+                f"{self.verdict.upper()}: {self.finding.check}, with seed={self.seed}",
+                f"  {self.finding.text}",
+                *([f"  the last of {counted(len(self.commands), 'command')}:"] if numbered else []),
+                *(f"    {number}: {text}" for number, text in numbered),
+            ]
+        )
+
+
+def torture_machine(
+    machine: Callable[[], Any],
+    commands: Callable[[Random], Any] | Sequence[Any],
+    *,
+    invariant: Callable[[Any], object] = lambda _: True,
+    left_out: Collection[str] = (),
+    runs: int = 5,
+    seed: int = 1,
+    servers: int = 3,
+    other_process: bool = True,
+) -> MachineResult:
+    """Run a state machine on real nodes, in virtual time, while they crash, lose messages and install snapshots.
+
+    After the same commands, all copies must have equal results and equal attributes; a dict must also keep its order.
+    So must a copy that is restored from the snapshot of any state, and a copy in another process.
+
+    Args:
+        machine: The class of your `raftimpl.node.StateMachine`.
+        commands: A function that draws a command from a `random.Random`, or the commands to choose from.
+        invariant: It gets the machine after each command, and may fail an assertion or return False.
+        left_out: The attributes that may differ, such as a cache, each as "Class.attribute".
+        runs: The number of runs, of about 200 commands each.
+        seed: That of the first run. The same seed gives the same commands and faults.
+        servers: The number of nodes.
+        other_process: Whether to repeat the commands in another process, which must import `machine`.
+
+    Returns:
+        The result, with the first finding.
+
+    Raises:
+        UsageError: An argument or a command is invalid, or the state of the machine cannot be read.
+    """
+    if runs < 1 or not 1 <= servers <= MAX_SERVERS or not commands:
+        raise UsageError(f"expected at least one run and one command, and 1 to {MAX_SERVERS} servers")
+    new_command = commands if callable(commands) else lambda random: random.choice(commands)
+    importable = pickled(machine) if other_process else None
+    counts: Counter[str] = Counter()
+    for each in range(seed, seed + runs):
+        try:
+            ledger = Ledger(machine, left_out, invariant)
+        except ConfigurationError as error:
+            raise UsageError(str(error)) from None
+        finding = virtual_time.run(simulate(ledger, new_command, servers, each, counts))
+        if finding is None and importable:
+            repeat_elsewhere(importable, left_out, ledger)
+            finding = ledger.finding
+        if finding:
+            texts = [outcome.text for outcome in ledger.outcomes[1:]]
+            return MachineResult(finding, each, texts[: ledger.found_after], counts)
+    return MachineResult(None, each, (), counts)
+
+
+async def simulate(
+    ledger: Ledger, new_command: Callable[[Random], Any], servers: int, seed: int, counts: Counter[str]
+) -> Finding | None:
+    with logging_to(Path(os.devnull)):
+        cluster = MachineCluster(ledger, new_command, servers, str(seed))
+        finding = await cluster.run()
+    counts.update(runs=1, commands=len(ledger.outcomes) - 1, faults=cluster.counts["faults"])
+    counts.update({"crashes": cluster.counts["crashes"], "restored snapshots": ledger.restores})
+    return finding

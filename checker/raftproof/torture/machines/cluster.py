@@ -1,0 +1,173 @@
+"""Nodes with any state machine on simulated machines, with clients and faults."""
+
+import asyncio
+from collections import Counter
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from pathlib import Path
+from random import Random
+from typing import Any
+
+from raftimpl.node import Node, Reason, RequestFailedError, RequestRefusedError, StateMachineError
+from raftimpl.node.api import Parts
+from raftimpl.node.bootstrap import configuration_for
+from raftproof.errors import UsageError
+from raftproof.torture.checks import Finding, poll_until_gone
+from raftproof.torture.machines.ledger import Ledger, ObservedMachine
+from raftproof.torture.nemesis import Fault, schedule
+from raftproof.torture.simulated.disk import MAX_SYNC_S, ProcessSystem
+from raftproof.torture.simulated.faults import FAULT_KINDS
+from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
+from raftproof.torture.simulated.server import LIMITS, TIMING, VirtualHost
+
+KINDS = {
+    name: FAULT_KINDS[name]
+    for name in (
+        *("loss", "duplication", "reordering", "delay", "broken connections", "cut", "isolation", "partition"),
+        *("crash", "crash within a sync", "clean restart", "quick restarts", "power failure", "pause", "slow disk"),
+    )
+}
+
+SECONDS = 10.0
+FAULTS = 10
+CLIENTS = 3
+MAX_PAUSE_S = 0.2
+RECOVERY_TIMEOUT_S = 20.0
+
+READ_PROBABILITY = 0.2
+
+
+class NodeHost(VirtualHost):
+    """A machine that runs a node. `node` is that of the last process."""
+
+    node: Node[ObservedMachine]
+
+    def __init__(self, name: str, peers: Mapping[str, str], ledger: Ledger, network: VirtualNetwork, seed: str) -> None:
+        super().__init__(name, name, network, seed)
+        self._peers = peers
+        self._ledger = ledger
+
+    async def serve(self, system: ProcessSystem) -> None:
+        configuration = configuration_for(self.name, self._peers, Path("/data"), system=system)
+        configuration = configuration._replace(timing=TIMING, limits=LIMITS)
+        parts = Parts(transport=SimulatedTransport, listener=VirtualListener, system=system)
+        async with await Node.open(lambda: ObservedMachine(self._ledger), configuration, parts) as self.node:
+            self.is_serving = True
+            stopping = asyncio.create_task(self._stop_requested.wait())
+            while not (stopping.done() or self.node.driver.is_stopping):
+                await asyncio.wait([stopping], timeout=MAX_PAUSE_S)
+            self.is_serving = False
+
+
+class MachineCluster:
+    """One run. The faults use `active`, `servers`, `network`, `crash` and `start`, as those of a `VirtualCluster`."""
+
+    def __init__(self, ledger: Ledger, new_command: Callable[[Random], Any], servers: int, seed: str) -> None:
+        self.servers = servers
+        self.network = VirtualNetwork(Random(f"{seed}/network"))
+        self.counts: Counter[str] = Counter()
+        peers = {f"s{number}": f"http://s{number}:1" for number in range(servers)}
+        self.active = [NodeHost(name, peers, ledger, self.network, seed) for name in peers]
+        self._ledger = ledger
+        self._new_command = new_command
+        self._seed = seed
+        self._last_acknowledged = 0
+        self._error: BaseException | None = None
+
+    def start(self, host: VirtualHost) -> None:
+        if not self._is_over:
+            host.on_error = self._on_error
+            host.start()
+
+    def crash(self, host: VirtualHost, loses_power: bool = True) -> None:
+        if host.process:
+            self.counts["crashes"] += 1
+            if loses_power:
+                host.lose_power()
+            host.kill()
+
+    def note_disagreement(self) -> None:
+        """Do nothing: the members never change."""
+
+    def _on_error(self, error: BaseException) -> None:
+        self._error = self._error or error
+
+    @property
+    def _is_over(self) -> bool:
+        return bool(self._error or self._ledger.finding)
+
+    async def run(self) -> Finding | None:
+        """Return the first finding. Raises UsageError for an invalid command."""
+        for host in self.active:
+            self.start(host)
+        faults = schedule(self._seed, self.servers, SECONDS, FAULTS, KINDS)
+        tasks = [asyncio.create_task(work) for work in (*map(self._inject, faults), *map(self._client, range(CLIENTS)))]
+        try:
+            await asyncio.gather(*tasks)
+            await self._recover()
+        finally:
+            for task in tasks:
+                task.cancel()
+            for host in self.active:
+                host.kill()
+            await asyncio.sleep(1)  # for their tasks to unwind
+        return self._ledger.finding or self._finding_of_error()
+
+    def _finding_of_error(self) -> Finding | None:
+        error = self._error
+        if not isinstance(error, StateMachineError | None):
+            raise error
+        while error and isinstance(error.__cause__, StateMachineError | UsageError):
+            error = error.__cause__
+        if isinstance(error, UsageError):
+            raise error
+        return Finding("exception", str(error).replace("ObservedMachine", "the machine")) if error else None
+
+    async def _inject(self, fault: Fault) -> None:
+        await asyncio.sleep(fault.at)
+        leaders = [at for at, host in enumerate(self.active) if host.is_serving and host.node.leadership.is_leader]
+        self.counts["faults"] += 1
+        await KINDS[fault.kind].inject(self, fault.aimed(leaders[0] if leaders else None, self.servers))
+
+    async def _client(self, number: int) -> None:
+        random = Random(f"{self._seed}/client {number}")
+        while asyncio.get_running_loop().time() < SECONDS and not self._is_over:
+            await asyncio.sleep(random.uniform(0, MAX_PAUSE_S))
+            host = random.choice(self.active)
+            if host.process and host.is_serving:
+                with suppress(ConnectionResetError, RequestFailedError):
+                    await host.process.call(self._request(host.node, random))
+
+    async def _request(self, node: Node[ObservedMachine], random: Random) -> None:
+        """Read or write; either must see all commands that were acknowledged before."""
+        before = self._last_acknowledged
+        if random.random() < READ_PROBABILITY:
+            seen = (await node.read()).count
+        else:
+            self.counts["proposed"] += 1
+            try:
+                seen = await node.propose(self._new_command(random))
+            except RequestRefusedError as error:
+                if error.reason is Reason.INVALID_COMMAND:
+                    raise UsageError(str(error)) from None
+                raise
+        self._last_acknowledged = max(self._last_acknowledged, seen)
+        if seen < before:
+            self._ledger.report("cluster", before, f"a request sees only {seen} commands; that is a bug of the node")
+
+    async def _recover(self) -> None:
+        self.network.heal()
+        for host in self.active:
+            host.disk.max_sync_s = MAX_SYNC_S
+            self.start(host)
+
+        async def lagging() -> list[str]:
+            last = len(self._ledger.outcomes) - 1
+            behind = [host.name for host in self.active if not host.is_serving or host.node.machine.count < last]
+            return [] if self._is_over else behind
+
+        behind = await poll_until_gone(lagging, RECOVERY_TIMEOUT_S)
+        last = len(self._ledger.outcomes) - 1
+        if behind or last > self.counts["proposed"]:
+            problem = f"{', '.join(behind)} never apply it" if behind else "fewer commands were proposed"
+            self._ledger.report("cluster", last, f"{problem}; that is a bug of the node")

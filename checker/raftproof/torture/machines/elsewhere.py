@@ -1,0 +1,66 @@
+"""Repeat the commands of a run in another process: the nodes of a simulation share one, and real nodes do not.
+
+There, sets of strings have another order, and the environment, the time zone and the process id differ.
+"""
+
+import os
+import pickle
+import subprocess
+import sys
+from collections.abc import Collection
+
+import msgspec
+
+from raftimpl.node.replica import NewMachine
+from raftimpl.steps import result_of
+from raftproof.errors import UsageError
+from raftproof.torture.checks import Finding
+from raftproof.torture.machines.ledger import Ledger, ObservedMachine
+
+WHERE = "another process, in which sets of strings have another order"
+
+
+def pickled(new_machine: NewMachine) -> bytes:
+    """Return a machine for another process. Raises UsageError if that cannot import it."""
+    try:
+        if getattr(new_machine, "__module__", "") == "__main__":
+            raise pickle.PicklingError("it is in __main__")
+        return pickle.dumps(new_machine)
+    except (pickle.PicklingError, AttributeError, TypeError) as error:
+        raise UsageError(
+            f"another process cannot import the machine ({error}): define it at the top level of a module, or pass"
+            " other_process=False"
+        ) from None
+
+
+def repeat_elsewhere(machine: bytes, left_out: Collection[str], ledger: Ledger) -> None:
+    """Let another process repeat the commands of a ledger, which gets its first deviation."""
+    hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
+    environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path), "TZ": "FAR-13"}
+    task = pickle.dumps((machine, list(left_out), ledger.outcomes))
+    done = subprocess.run([sys.executable, "-m", __name__], input=task, env=environment, capture_output=True)
+    if done.returncode:
+        last_line = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+        ledger.finding = Finding("other process", f"it has failed: {last_line}", is_inconclusive=True)
+    else:
+        ledger.finding, ledger.found_after = pickle.loads(done.stdout)
+
+
+def main() -> None:
+    answer = sys.stdout.buffer
+    sys.stdout = sys.stderr  # the machine may print
+    machine, left_out, outcomes = pickle.load(sys.stdin.buffer)
+    ledger = Ledger(pickle.loads(machine), left_out, lambda _: True)
+    copy = ObservedMachine(ledger)
+    (start,) = ledger.outcomes
+    ledger.outcomes = outcomes
+    ledger.compare(0, start.state, "nondeterministic start", WHERE)
+    for first in outcomes[1:]:
+        if ledger.finding is None:
+            outcome = result_of(copy.outcome_of(msgspec.msgpack.decode(first.command, type=copy.command_type)))
+            ledger.compare_outcome(copy.count, outcome, WHERE)
+    answer.write(pickle.dumps((ledger.finding, ledger.found_after)))
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,138 @@
+"""Compares the copies of a state machine: after the same commands, all must have equal results and equal states.
+
+States are read by reflection, not by `snapshot`: a snapshot that lacks a field would hide it.
+"""
+
+import json
+from collections.abc import Callable, Collection, Iterable, Iterator
+from itertools import chain
+from typing import Any, NamedTuple
+
+from raftimpl.codec import ENCODER
+from raftimpl.node.replica import NewMachine, Replica
+from raftimpl.steps import Steps
+from raftproof.conformance.exploration.dumps import differing_fields
+from raftproof.conformance.kit.dump import Dumper
+from raftproof.errors import UsageError
+from raftproof.torture.checks import Finding
+
+COUNT_BYTES = 8
+MAX_SHOWN_CHARACTERS = 200
+
+
+class Outcome(NamedTuple):
+    """A command, encoded and in words; its result and the state after it, both as JSON. The first has no command."""
+
+    command: bytes
+    text: str
+    result: bytes
+    state: bytes
+
+
+class Ledger:
+    """The outcome of each command, as the first copy to apply it has seen it. `finding` is the first deviation."""
+
+    def __init__(self, new_machine: NewMachine, left_out: Collection[str], invariant: Callable[[Any], object]) -> None:
+        self.new_machine = new_machine
+        self.finding: Finding | None = None
+        self.found_after: int | None = None
+        self.restores = 0
+        self._dumper = Dumper(left_out)
+        self._invariant = invariant
+        self.outcomes = [Outcome(b"", "the start", b"null", self.dump(Replica(new_machine).machine))]
+
+    def dump(self, value: object) -> bytes:
+        try:
+            return self._dumper.text(value)
+        except TypeError as error:
+            raise UsageError(str(error)) from None
+
+    def report(self, check: str, count: int, text: str) -> None:
+        """Note a deviation after `count` commands."""
+        if self.finding is None:
+            self.found_after = count
+            where = f"command {count}, {self.outcomes[count].text}" if count else "the start"
+            self.finding = Finding(check, f"after {where}: {text}")
+
+    def on_applied(self, count: int, outcome: Outcome, copy: Replica) -> None:
+        if count == len(self.outcomes):
+            self.outcomes.append(outcome)
+            self._check_invariant(count, copy.machine)
+            self._check_snapshot(count, copy)
+        self.compare_outcome(count, outcome, "another copy")
+
+    def compare_outcome(self, count: int, outcome: Outcome, where: str) -> None:
+        first = self.outcomes[count]
+        if outcome.command != first.command:
+            self.report("cluster", count, f"{where} has applied {outcome.text}; that is a bug of the node")
+        elif outcome.result != first.result:
+            self.report("nondeterministic apply", count, difference("the result", first.result, outcome.result, where))
+        self.compare(count, outcome.state, "nondeterministic apply", where)
+
+    def compare(self, count: int, state: bytes, check: str, where: str) -> None:
+        if state != self.outcomes[count].state:
+            self.report(check, count, difference("the state", self.outcomes[count].state, state, where))
+
+    def _check_invariant(self, count: int, machine: object) -> None:
+        try:
+            if self._invariant(machine) is False:
+                self.report("invariant", count, "it is false")
+        except AssertionError as error:
+            self.report("invariant", count, str(error) or "an assertion fails")
+
+    def _check_snapshot(self, count: int, copy: Replica) -> None:
+        """Nodes save few states, so a field that is rarely set could go unnoticed."""
+        restored = Replica(self.new_machine)
+        restored.stepped.restore_from_pieces(copy.stepped.snapshot_in_pieces())
+        self.compare(count, self.dump(copy.machine), "snapshot changes the state", "the same copy after `snapshot`")
+        self.compare(count, self.dump(restored.machine), "incomplete snapshot", "a copy from its snapshot")
+
+
+def difference(what: str, first: bytes, other: bytes, where: str) -> str:
+    name, one, another = next(differing_fields(json.loads(first), json.loads(other), what), (what, first, other))
+    if isinstance(one, dict) and isinstance(another, dict) and one.keys() & another.keys():
+        name = min(one.keys() ^ another.keys())
+        return f"{name} is {'not' if name in one else 'only'} set in {where}"
+    one, another = (f"{value!r}"[:MAX_SHOWN_CHARACTERS] for value in (one, another))
+    return f"{name} is {one}, but {another} in {where}"
+
+
+class ObservedMachine:
+    """A `SteppedMachine` that counts the commands of another one, and shows each outcome to a ledger."""
+
+    skips_invalid_commands = False
+    size = 0
+
+    def __init__(self, ledger: Ledger) -> None:
+        self.count = 0
+        self._ledger = ledger
+        self._copy = Replica(ledger.new_machine)
+        self.command_type = self._copy.stepped.command_type
+        ledger.compare(0, ledger.dump(self._copy.machine), "nondeterministic start", "another new instance")
+
+    def outcome_of(self, command: object) -> Steps[Outcome]:
+        encoded = ENCODER.encode(command)  # first, because the machine may change the command
+        text = repr(command)[:MAX_SHOWN_CHARACTERS]
+        result = yield from self._copy.stepped.apply_in_steps(command, True)
+        self.count += 1
+        return Outcome(encoded, text, self._ledger.dump(result), self._ledger.dump(self._copy.machine))
+
+    def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[int]:
+        """Return the number of commands so far."""
+        outcome = yield from self.outcome_of(command)
+        self._ledger.on_applied(self.count, outcome, self._copy)
+        return self.count
+
+    def tidy_in_steps(self) -> None:
+        return None
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        return chain((self.count.to_bytes(COUNT_BYTES),), self._copy.stepped.snapshot_in_pieces())
+
+    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
+        whole = b"".join(pieces)
+        self.count = int.from_bytes(whole[:COUNT_BYTES])
+        self._copy.stepped.restore_from_pieces([whole[COUNT_BYTES:]])
+        self._ledger.restores += 1
+        state = self._ledger.dump(self._copy.machine)
+        self._ledger.compare(self.count, state, "incomplete snapshot", "a node that has restored a snapshot")

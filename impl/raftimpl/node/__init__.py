@@ -1,0 +1,49 @@
+"""Raft as a library: replicate your own `StateMachine` with a `Node`. docs/guides/library.md is the guide.
+
+The names in `__all__` are public. The layers behind them, from the top; each imports only from those below it:
+
+    api                      `Node`: start, requests and shutdown
+    bootstrap, changes       the first start of a member; changes of the members
+    transport/               TCP and TLS between nodes, and the admission of peers
+    driver/                  runs the core; `driver.interfaces` defines its disk and its transport
+    configuration            the options, and the members of a new cluster
+    storage/, membership     the data folder, with the log and the snapshots; the rules for changes of the members
+    replica                  applies each batch of commands once to the state machine
+    machine, records, errors, limits
+"""
+
+from raftimpl.net.tls import TlsFiles
+from raftimpl.node.api import Leadership, Node, NodeStatus
+from raftimpl.node.errors import (
+    ConfigurationError,
+    DiskError,
+    OutcomeUnknownError,
+    Reason,
+    RemovedError,
+    RequestFailedError,
+    RequestRefusedError,
+    StateMachineError,
+)
+from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.machine import StateMachine, SteppedMachine
+from raftimpl.node.records import Member
+
+__all__ = [
+    "ConfigurationError",
+    "DiskError",
+    "Leadership",
+    "Limits",
+    "Member",
+    "Node",
+    "NodeStatus",
+    "OutcomeUnknownError",
+    "Reason",
+    "RemovedError",
+    "RequestFailedError",
+    "RequestRefusedError",
+    "StateMachine",
+    "StateMachineError",
+    "SteppedMachine",
+    "Timing",
+    "TlsFiles",
+]

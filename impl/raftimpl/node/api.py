@@ -1,0 +1,396 @@
+"""`Node`: one member of a cluster that replicates a state machine, for asyncio."""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Callable, Collection, Mapping
+from contextlib import AsyncExitStack, closing, suppress
+from pathlib import Path
+from typing import Any, Generic, NamedTuple, Self, TypeVar
+
+from msgspec.structs import replace
+
+from raftimpl.core.raft import MAX_APPEND_BYTES, Raft
+from raftimpl.core.types import JointChange
+from raftimpl.logs import logger
+from raftimpl.net.listener import Listener
+from raftimpl.net.tls import TlsFiles
+from raftimpl.node import bootstrap, membership
+from raftimpl.node.changes import MemberChanges, valid_urls
+from raftimpl.node.configuration import NodeConfiguration
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.driver.recorder import Recorder
+from raftimpl.node.errors import (
+    ConfigurationError,
+    OutcomeUnknownError,
+    Reason,
+    RequestFailedError,
+    RequestRefusedError,
+)
+from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.membership import Roster
+from raftimpl.node.records import Member
+from raftimpl.node.storage.data_dir import DataDir, Members
+from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
+from raftimpl.node.transport.dialer import Dialer
+from raftimpl.node.transport.tcp import TcpTransport
+from raftimpl.node.transport.tls import client_context
+
+Machine = TypeVar("Machine")
+
+
+class Parts(NamedTuple):
+    """The classes of a node, and its access to the system. Mutants and simulations replace some."""
+
+    raft: type[Raft] = Raft
+    driver: type[Driver] = Driver
+    folder: type[DataDir] = DataDir
+    transport: type[TcpTransport] = TcpTransport
+    listener: type[Listener] = Listener
+    system: SystemCalls = SYSTEM_CALLS
+    open_trace: Callable[[Members], Recorder | None] = lambda _: None
+
+
+class Leadership(NamedTuple):
+    """The leader of a term as a node knows it, None during an election; and whether that is the node itself."""
+
+    term: int
+    leader: Member | None
+    is_leader: bool
+
+
+class NodeStatus(NamedTuple):
+    """The role of a node, three indexes in its log, its commands that wait, and the new leaders since its start."""
+
+    role: str
+    last_index: int
+    commit_index: int
+    applied_index: int
+    pending_commands: int
+    leader_changes: int
+
+
+class Node(Generic[Machine]):
+    """One member of a cluster. `start` returns one, and `async with` stops it. It belongs to one event loop.
+
+    Any node accepts any request. A request that fails raises RequestRefusedError if it has had no effect, and
+    OutcomeUnknownError if it may have: after `Timing.request_timeout`, or when the node stops. A member is named by its
+    name or by its id.
+
+    Attributes:
+        configuration: With the members that its data folder has.
+        driver: Its inner state, for simulations and tests. It is not part of the public API.
+    """
+
+    def __init__(
+        self, configuration: NodeConfiguration, driver: Driver, transport: TcpTransport, resources: AsyncExitStack
+    ) -> None:
+        self.configuration = configuration
+        self.driver = driver
+        self._transport = transport
+        self._changes = MemberChanges(configuration, driver, transport)
+        self._running = asyncio.create_task(self._run(resources))
+
+    # Start and stop
+
+    @classmethod
+    async def start(
+        cls,
+        machine: Callable[[], Machine],
+        name: str,
+        peers: Mapping[str, str],
+        data_dir: str | os.PathLike[str],
+        *,
+        join: bool = False,
+        listen: str | None = None,
+        tls: TlsFiles | None = None,
+        token: str = "",
+        timing: Timing | None = None,
+        limits: Limits | None = None,
+        force_new_cluster: bool = False,
+    ) -> "Node[Machine]":
+        """Start a node, with the state in its data folder. It does not wait for a leader.
+
+        Args:
+            machine: The class of your `StateMachine`, or any function that returns a new one.
+            name: The name of this node.
+            peers: The URL of each first member by its name, with this one: "http://host:port", with `tls` "https://".
+                Once the data folder exists, it has the members, and these only tell where they are.
+            data_dir: The folder for the log and the snapshots. It is created at the first start, and must then be kept.
+            join: Whether the first start joins a running cluster, after `add_member`. `peers` then needs this node and
+                at least one other.
+            listen: The URL to listen on, if not the one in `peers`, such as "http://0.0.0.0:2380".
+            tls: This node's certificate and key. With `trusted_ca`, other nodes must show a certificate, too. Without
+                it, anyone who reaches the port is a risk.
+            token: A name for the cluster, so that its nodes do not mix with others of the same names.
+            timing: Heartbeats and timeouts.
+            limits: The sizes of batches and queues, and the distance between snapshots.
+            force_new_cluster: Make this node the only member, after a majority is lost for good. The cluster loses the
+                commands that this node lacks.
+
+        Raises:
+            ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
+            DiskError: The data folder is unusable.
+            StateMachineError: The machine has failed on the snapshot or the commands in the data folder.
+        """
+        configuration = bootstrap.configuration_for(name, peers, Path(data_dir), listen, tls, token, join)._replace(
+            timing=bootstrap.valid(timing or Timing()),
+            limits=bootstrap.valid(limits or Limits()),
+            force_new_cluster=force_new_cluster,
+        )
+        return await cls.open(machine, configuration, Parts())
+
+    @classmethod
+    async def open(
+        cls, machine: Callable[[], Machine], configuration: NodeConfiguration, parts: Parts
+    ) -> "Node[Machine]":
+        """Like `start`, for a program that makes the configuration itself, as the etcd server does."""
+        system = parts.system
+        members, is_new = await bootstrap.identity(machine, configuration, parts.folder, system)
+        configuration = configuration._replace(members=members)
+        async with AsyncExitStack() as stack:
+            folder = stack.enter_context(closing(parts.folder.create_or_open(configuration.data_dir, members, system)))
+            bootstrap.log_opened(folder, configuration.data_dir, is_new)
+            tls = configuration.tls
+            dialer = Dialer(
+                members, folder.publish_epochs, configuration.client_urls, client_context(tls), system.random
+            )
+            transport = parts.transport(dialer, folder, tls.context() if tls else None, parts.listener)
+            stack.push_async_callback(transport.close)
+            try:
+                await transport.listen([(url.host, url.port) for url in configuration.listen_urls])
+            except OSError as error:
+                urls = ",".join(map(str, configuration.listen_urls))
+                raise ConfigurationError(f"cannot listen on {configuration.listen_option} {urls}: {error}") from error
+            recorder = parts.open_trace(members)
+            if recorder:
+                stack.callback(recorder.close)
+            timing = configuration.timing
+            limits = configuration.limits
+            # All options are passed, as in the proof of the code: it says nothing about the defaults of other rules.
+            pre_vote = configuration.pre_vote
+            raft = parts.raft(members.founders, limits.append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
+            driver = parts.driver(
+                raft,
+                members.number,
+                machine,
+                folder,
+                transport,
+                timing,
+                limits,
+                system.random,
+                recorder,
+                members.servers,
+            )
+            return cls(configuration, driver, transport, stack.pop_all())
+
+    async def _run(self, resources: AsyncExitStack) -> None:
+        async with resources:
+            for work in (self._begin_session(), self._complete_join()):
+                resources.callback(asyncio.create_task(work).cancel)
+            await self.driver.run()
+
+    async def _begin_session(self) -> None:
+        """Commit an empty batch. It tells servers that never meet this one that it has run."""
+        while self.driver.state.id not in self.driver.replica.sessions:
+            with suppress(RequestFailedError):
+                await self.driver.confirm_read()  # without a leader, the batch would count as a pending command
+                await self.driver.propose_nothing()
+            await asyncio.sleep(self.driver.timing.heartbeat_interval)
+
+    async def _complete_join(self) -> None:
+        """Publish the name of a new server. Then request its promotion, unless it was added to remain a learner."""
+        me = self.configuration.me
+        while True:
+            published = self.driver.replica.members.get(me.number)
+            with suppress(RequestFailedError):
+                if published and published.name != me.name:
+                    await self._changes.commit(lambda roster: membership.naming(roster, me.id, me.name))
+                elif not self.is_learner:
+                    return
+                elif published and not published.is_learner:
+                    await self.promote_member(me.id)
+                    logger.info("this server has caught up, and is a voter now")
+            await asyncio.sleep(self.driver.timing.heartbeat_interval)
+
+    async def stop(self, transfer: bool = True) -> None:
+        """Stop, and release the port and the data folder. Raises like `wait_stopped`.
+
+        With `transfer`, a leader first lets another node lead, so that clients need not wait for an election.
+        """
+        try:
+            if transfer:
+                await self.resign()
+        finally:
+            self.driver.stop()
+        await self.wait_stopped()
+
+    async def wait_stopped(self) -> None:
+        """Wait until the node has stopped.
+
+        Raises the error that has stopped it, if any: StateMachineError, DiskError or RemovedError.
+        """
+        await asyncio.wait([self._running])
+        self._running.result()
+
+    async def __aenter__(self) -> Self:
+        return self
+
+    async def __aexit__(self, kind: type[BaseException] | None, *_: object) -> None:
+        await self.stop(transfer=kind is None)
+
+    # Commands and reads
+
+    async def propose(self, command: Any) -> Any:
+        """Commit a command, and return the result of `apply` at this node.
+
+        The node repeats it after lost messages and elections; it is applied at most once. Concurrent commands are
+        applied in any order. One of another type than `apply` takes is refused, with the reason INVALID_COMMAND.
+        """
+        return await self.driver.propose(command)
+
+    async def read(self) -> Machine:
+        """Return the state machine, once it has all commands that were committed before the call (thesis 6.4).
+
+        So the read is linearizable. Do not change the machine, and do not keep it: a snapshot replaces the object.
+        """
+        await self.driver.confirm_read()
+        return self.machine
+
+    @property
+    def machine(self) -> Machine:
+        """The state machine as it is now. It may lack committed commands: see `read`."""
+        return self.driver.replica.machine  # type: ignore[no-any-return]
+
+    async def wait_for_change(self) -> None:
+        """Wait until this node applies an entry, learns of a change of the leader, or stops."""
+        await self.driver.wait_for_change()
+
+    def status(self) -> NodeStatus:
+        """Return figures for logs and metrics."""
+        driver = self.driver
+        state = driver.state
+        applied = driver.replica.applied_index
+        return NodeStatus(
+            state.role.value, state.log.last_index, state.commit_index, applied, driver.pending, driver.leader_changes
+        )
+
+    # Leadership
+
+    @property
+    def term(self) -> int:
+        """The latest term that this node knows."""
+        return self.driver.state.current_term
+
+    @property
+    def leadership(self) -> Leadership:
+        """The leader as this node knows it. That is no lock: another one may have been elected just now."""
+        state = self.driver.state
+        leader = None if state.leader_id is None else self.driver.roster.members.get(state.leader_id)
+        return Leadership(state.current_term, leader, self.driver.is_leader)
+
+    async def watch_leadership(self) -> AsyncIterator[Leadership]:
+        """Yield the current leadership, and then each new one, until the node stops. A slow reader skips some."""
+        last = None
+        while not self.driver.is_stopping:
+            if self.leadership != last:
+                last = self.leadership
+                yield last
+            else:
+                await self.driver.wait_for_change()
+
+    async def transfer_leadership(self, to: int | str) -> None:
+        """Let a voter lead; return when another node does (thesis 3.10). Only the leader accepts this request."""
+        number = self.driver.roster.find(to).number
+        if number not in self.driver.roster.configuration.voters:
+            raise RequestRefusedError(Reason.NOT_A_VOTER, str(to))
+        await self.driver.move_leader(number)
+
+    async def resign(self) -> None:
+        """If this node leads, try to let the voter with the longest log lead."""
+        state = self.driver.state
+        others = self.driver.raft.configuration(state).voters - {state.id}
+        if self.driver.is_leader and others and not self.driver.is_stopping:
+            try:
+                await self.driver.move_leader(max(others, key=lambda voter: state.match_index[voter]))
+            except RequestFailedError as error:
+                logger.warning("failed to transfer leadership", error=str(error))
+
+    async def ask_leader(self, question: int) -> float:
+        """Return what the leader's function `answer` gives for a question, such as a time that only it measures."""
+        try:
+            async with asyncio.timeout(self.driver.timing.request_timeout):
+                while True:
+                    leader = self.driver.state.leader_id
+                    if leader is None or leader == self.driver.state.id:
+                        answer = self.driver.answer(question)
+                    else:
+                        answer = await self._transport.ask(leader, question)
+                    if answer is not None:
+                        return answer
+                    await asyncio.sleep(self.driver.timing.heartbeat_interval)
+        except TimeoutError:
+            raise OutcomeUnknownError(Reason.TIMED_OUT) from None
+
+    def set_hooks(self, answer: Callable[[int], float | None], on_sync: Callable[[float], None]) -> None:
+        """Set the `answer` for `ask_leader`, which is None to be asked again. `on_sync` gets each fsync's seconds."""
+        self.driver.answer = answer
+        self.driver.on_sync = on_sync
+
+    # Members
+
+    def members(self) -> tuple[Member, ...]:
+        """Return the members as this node knows them, ordered by id. After `read`, they are up to date."""
+        return self.driver.roster.listed()
+
+    @property
+    def is_learner(self) -> bool:
+        """Whether this node does not vote. A new one does not until it has caught up."""
+        return self.driver.state.id not in self.driver.roster.configuration.all_voters
+
+    def client_urls(self, member: Member) -> tuple[str, ...]:
+        """Return the `client_urls` in the configuration of a member, if it has announced them."""
+        is_me = member.id == self.configuration.me.id
+        return self.configuration.client_urls if is_me else self._transport.client_urls.get(member.number, ())
+
+    async def add_member(self, *urls: str, learner: bool = False) -> Member:
+        """Add a member, which you then start with `join`. Return it; it has no name before its first start.
+
+        It becomes a voter when it has caught up. A `learner` waits for `promote_member` or `change_voters`.
+        """
+        id = self.driver.random.randrange(1, 2**64)
+        valid = valid_urls(*urls)
+        most = self.configuration.max_learners
+        added = await self._changes.commit(lambda roster: membership.addition(roster, id, valid, learner, most))
+        return replace(added.member, is_learner=True)
+
+    async def promote_member(self, member: int | str) -> None:
+        """Make a learner a voter. That is refused until it has caught up."""
+        read_s = await self._changes.measure_read(member)
+        timeout_s = self.driver.timing.election_timeout
+        await self._changes.commit(lambda roster: membership.promotion(roster, member, read_s, timeout_s))
+
+    async def remove_member(self, member: int | str) -> None:
+        """Remove a member for good. It stops with RemovedError."""
+        await self._changes.commit(lambda roster: membership.removal(roster, member))
+
+    async def update_member(self, member: int | str, *urls: str) -> None:
+        """Change the URLs of a member."""
+        valid = valid_urls(*urls)
+        await self._changes.commit(lambda roster: membership.update(roster, member, valid))
+
+    async def change_voters(self, add: Collection[int | str] = (), remove: Collection[int | str] = ()) -> None:
+        """Promote some learners and remove some voters in one step, by joint consensus (section 6 of the paper).
+
+        So a server can be replaced without a moment with more voters, or fewer. The learners must have caught up.
+        """
+        if isinstance(add, str) or isinstance(remove, str):
+            raise TypeError("expected lists of members, such as add=['d']")
+        if not (add or remove):
+            return
+        reads_s = await asyncio.gather(*map(self._changes.measure_read, add))
+        timeout_s = self.driver.timing.election_timeout
+
+        def decide(roster: Roster) -> JointChange:
+            return membership.joint_change(roster, dict(zip(add, reads_s, strict=True)), remove, timeout_s)
+
+        await self._changes.commit(decide)

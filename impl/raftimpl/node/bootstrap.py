@@ -1,0 +1,189 @@
+"""The ways in which a server becomes a member at its start: it founds a cluster, joins one, or survives one."""
+
+import asyncio
+from collections.abc import Mapping
+from contextlib import closing
+from pathlib import Path
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from raftimpl.core.types import Configuration, Persist, Snapshot
+from raftimpl.logs import logger
+from raftimpl.net.tls import TlsFiles
+from raftimpl.node.configuration import NodeConfiguration, at_new_urls, founders, parse_url
+from raftimpl.node.driver.snapshotter import replica_from_disk
+from raftimpl.node.errors import ConfigurationError
+from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.replica import NewMachine, Replica
+from raftimpl.node.storage.data_dir import DataDir, Members, is_new_folder, recorded_members
+from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
+from raftimpl.node.transport.dialer import NO_EPOCHS, ask
+from raftimpl.node.transport.protocol import VERSION, Handshake, HandshakeAnswer
+from raftimpl.node.transport.tls import client_context, require_usable
+
+Numbers = TypeVar("Numbers", Timing, Limits)
+
+NO_SERVER = -1
+"""The sender and the receiver of the questions of a server without a data folder."""
+
+JOIN_ATTEMPTS = 3
+
+
+def configuration_for(
+    name: str,
+    peers: Mapping[str, str],
+    data_dir: Path,
+    listen: str | None = None,
+    tls: TlsFiles | None = None,
+    token: str = "",
+    joins: bool = False,
+    system: SystemCalls = SYSTEM_CALLS,
+) -> NodeConfiguration:
+    """Return the configuration for the arguments of `Node.start` and its data folder. Raises ConfigurationError."""
+    if not (isinstance(peers, Mapping) and all(isinstance(text, str) and text for text in (*peers, *peers.values()))):
+        raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
+    if name not in peers:
+        raise ConfigurationError(f"invalid name {name!r}: expected one of the peers, {', '.join(peers)}")
+    urls = {each: [parse_url(f"URL of {each}", url)] for each, url in peers.items()}
+    listen_url = parse_url("listen", listen or peers[name])
+    scheme = "https" if tls else "http"
+    for url in (listen_url, *(each[0] for each in urls.values())):
+        if url.scheme != scheme:
+            raise ConfigurationError(f"invalid URL {url}: expected {scheme}, because tls is {'set' if tls else 'None'}")
+    if tls:
+        tls = TlsFiles(Path(tls.cert), Path(tls.key), Path(tls.trusted_ca) if tls.trusted_ca else None)
+        require_usable(tls, "tls: {}")
+    members = founders("peers", urls, name, token)
+    recorded = recorded_members(data_dir, system)
+    if recorded and recorded.me.name != name:
+        raise ConfigurationError(
+            f"{data_dir} belongs to {recorded.me.name}, not {name}: each node needs its own folder"
+        )
+    members = at_new_urls(recorded, members) if recorded else members
+    return NodeConfiguration(members, joins and not recorded, data_dir, (listen_url,), tls=tls)
+
+
+def valid(numbers: Numbers) -> Numbers:
+    """Return times or limits. Raises ConfigurationError unless a node can work with them."""
+    for name, number in numbers._asdict().items():
+        if not (isinstance(number, float | int if isinstance(numbers, Timing) else int) and number > 0):
+            raise ConfigurationError(f"invalid {name} {number!r}: expected a number above 0")
+    if isinstance(numbers, Timing) and numbers.election_timeout < 2 * numbers.heartbeat_interval:
+        raise ConfigurationError(f"invalid election_timeout {numbers.election_timeout}: expected several heartbeats")
+    if isinstance(numbers, Limits) and numbers.batch_bytes > Limits().batch_bytes:
+        raise ConfigurationError(f"invalid batch_bytes {numbers.batch_bytes}: expected at most {Limits().batch_bytes}")
+    return numbers
+
+
+async def identity(
+    new_machine: NewMachine, configuration: NodeConfiguration, folder_class: type[DataDir], system: SystemCalls
+) -> tuple[Members, bool]:
+    """Return the identity with which a server opens its data folder, and whether that is a new one."""
+    if not callable(new_machine):
+        raise ConfigurationError(f"invalid machine {new_machine!r}: expected its class, not an instance")
+    Replica(new_machine)  # a wrong machine must not found or join a cluster
+    members = configuration.members
+    if is_new_folder(configuration.data_dir, system):
+        return await first_identity(configuration), True
+    if configuration.force_new_cluster:
+        with closing(folder_class.create_or_open(configuration.data_dir, members, system)) as folder:
+            members = await force_new_cluster(folder, members, new_machine)
+    return members, False
+
+
+async def first_identity(configuration: NodeConfiguration) -> Members:
+    """Return the identity for a new data folder, after asking the other servers. Raises ConfigurationError."""
+    if configuration.force_new_cluster:
+        raise ConfigurationError(
+            f"--force-new-cluster: {configuration.data_dir} has no data: expected the data folder of a surviving server"
+        )
+    return await (join(configuration) if configuration.joins else found(configuration))
+
+
+async def found(configuration: NodeConfiguration) -> Members:
+    """Return the identity in the options, unless another server has seen this one before.
+
+    As in etcd, servers that do not answer are no obstacle: in a new cluster, they may not have started yet.
+    """
+    own = configuration.members
+    question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_EPOCHS, founder=own.me)
+    await ask_others(configuration, question)
+    return own
+
+
+async def join(configuration: NodeConfiguration) -> Members:
+    """Return the identity of the member that was added with the peer URLs of this server."""
+    me = configuration.me
+    question = Handshake(VERSION, 0, NO_SERVER, NO_SERVER, NO_EPOCHS, joins_at=me.peer_urls)
+    reason = "there is no other server among the initial members"
+    for attempt in range(JOIN_ATTEMPTS):
+        await asyncio.sleep(attempt * configuration.timing.election_timeout)
+        for url, answer in (await ask_others(configuration, question)).items():
+            if answer.admission:
+                return answer.admission.with_me(replace(answer.admission.me, name=me.name))
+            reason = f"{url}: {answer.refusal}"
+    raise ConfigurationError(f"no server of the cluster admits this one: {reason}")
+
+
+async def ask_others(configuration: NodeConfiguration, question: Handshake) -> dict[str, HandshakeAnswer]:
+    """Return the answers of the other initial members, by URL.
+
+    Raises ConfigurationError if one of them refuses this server for good.
+    """
+    context = client_context(configuration.tls)
+    urls = [url for server in configuration.members.servers if server != configuration.me for url in server.peer_urls]
+    answers = await asyncio.gather(*(ask(url, question, context) for url in urls))
+    by_url = dict(zip(urls, answers, strict=True))
+    for url, answer in by_url.items():
+        if answer.is_distrusted:
+            raise ConfigurationError(f"the server at {url} refuses this one: {answer.refusal}")
+    return by_url
+
+
+async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachine) -> Members:
+    """Make this server the only member of its cluster; return its new identity. The folder must then be opened again.
+
+    Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged
+    them. The result is a snapshot, so that later members never apply a change that has removed this server.
+
+    Raises DiskError, and ConfigurationError for a server without the data. After a crash, it can be repeated.
+    """
+    log = folder.durable.log
+    last = log.configuration_at(log.last_index) or Configuration(frozenset(range(own.founders)))
+    if not log.last_index or own.number not in last.members | last.removed:
+        raise ConfigurationError(
+            f"--force-new-cluster: {folder.path} has never caught up: expected the data folder of a surviving server"
+        )
+    me = frozenset({own.number})
+    replica = replica_from_disk(folder, log.last_index, new_machine)
+    replica.applied_index = log.last_index + 1
+    replica.last_change = replica.applied_index
+    replica.members = {own.number: replace(replica.members.get(own.number, own.me), name=own.me.name, is_learner=False)}
+    name = await folder.save_snapshot(replica.applied_index, replica.to_snapshot())
+
+    # The generation comes first: the old members must never get the new log.
+    own = replace(own, generation=own.generation + 1)
+    folder.begin_generation(own)
+    term = folder.durable.current_term + 1
+    alone = Configuration(voters=me, removed=(last.members | last.removed) - me)
+    snapshot = Snapshot(replica.applied_index, term, name, alone)
+    folder.append(Persist(term, None, replica.applied_index + 1, snapshot=snapshot))
+    await folder.sync()
+    folder.record_commit(replica.applied_index)
+    logger.warning(
+        "forced a new cluster with this server as its only member; leave out --force-new-cluster at the next start",
+        removed_members=len(last.members - me),
+        applied=replica.applied_index,
+    )
+    return own
+
+
+def log_opened(folder: DataDir, path: Path, is_new: bool) -> None:
+    if is_new:
+        logger.info("created the data folder", folder=str(path))
+    else:
+        log = folder.durable.log
+        logger.info("loaded the data folder", last_term=log.last_term, last_index=log.last_index)
+    if folder.repaired:
+        logger.warning("truncated an incomplete write at the end of the log", repaired=folder.repaired)

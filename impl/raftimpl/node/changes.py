@@ -1,0 +1,76 @@
+"""Changes of the members, from the request to the commit. `raftimpl.node.membership` has the decisions."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager
+from typing import TypeVar
+
+from raftimpl.core.types import JointChange
+from raftimpl.node import membership
+from raftimpl.node.configuration import NodeConfiguration, parse_url
+from raftimpl.node.driver.driver import Driver
+from raftimpl.node.errors import ConfigurationError, OutcomeUnknownError, Reason, RequestRefusedError
+from raftimpl.node.membership import Proposal, Roster
+from raftimpl.node.transport.tcp import TcpTransport
+
+Decision = TypeVar("Decision", Proposal, JointChange)
+
+
+class MemberChanges:
+    """Requests changes through one node. The coroutines raise RequestFailedError."""
+
+    def __init__(self, configuration: NodeConfiguration, driver: Driver, transport: TcpTransport) -> None:
+        self._configuration = configuration
+        self._driver = driver
+        self._transport = transport
+
+    async def commit(self, decide: Callable[[Roster], Decision]) -> Decision:
+        """Decide on a change, and commit it; decide again if another change comes first. Return the change."""
+        driver = self._driver
+        async with self._in_time():
+            while True:
+                await driver.confirm_read()
+                await self._end_of_joint_consensus()
+                roster = driver.roster
+                change = decide(roster)
+                if self._configuration.keeps_quorum:
+                    connected = {roster.me} | {each for each in roster.members if self._transport.is_connected(each)}
+                    membership.require_quorum_after(roster, change, connected)
+                if await driver.change_members(change):
+                    await self._end_of_joint_consensus()
+                    return change
+
+    async def measure_read(self, member: int | str) -> float | None:
+        """Return the seconds that a linearizable read takes at a member; None if it fails."""
+        me = self._configuration.me
+        if member in (me.id, me.name):
+            return await self._driver.measure_read()
+        await self._driver.confirm_read()  # this server may not have applied the addition yet
+        return await self._transport.measure_read(self._driver.roster.find(member).number)
+
+    async def _end_of_joint_consensus(self) -> None:
+        """Wait until the configuration is not joint, as far as this server knows."""
+        while self._driver.roster.configuration.outgoing:
+            if self._driver.is_stopping:
+                raise OutcomeUnknownError(Reason.STOPPED)
+            await self._driver.wait_for_change()
+
+    @asynccontextmanager
+    async def _in_time(self) -> AsyncIterator[None]:
+        try:
+            async with asyncio.timeout(self._driver.timing.request_timeout):
+                yield
+        except TimeoutError:
+            raise OutcomeUnknownError(Reason.TIMED_OUT) from None
+
+
+def valid_urls(*urls: str) -> tuple[str, ...]:
+    """Return the peer URLs of a member. Raises RequestRefusedError unless they are valid."""
+    try:
+        for url in urls:
+            parse_url("URL", url)
+    except ConfigurationError as error:
+        raise RequestRefusedError(Reason.INVALID_URLS, str(error)) from None
+    if not urls:
+        raise RequestRefusedError(Reason.INVALID_URLS, "expected at least one")
+    return urls

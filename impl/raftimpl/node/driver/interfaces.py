@@ -1,0 +1,108 @@
+"""The interfaces between a driver and its disk and network. Servers use a folder and TCP; tests use memory."""
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Protocol
+
+from raftimpl.core.types import DurableState, Message, Persist
+from raftimpl.node.limits import Timing
+from raftimpl.node.membership import Roster
+from raftimpl.node.replica import NewMachine, Replica
+
+
+class Disk(Protocol):
+    """The durable state of one server: the core's records, snapshots, and the number of its starts.
+
+    Records are numbered from 1, and the numbers continue after a restart.
+    """
+
+    durable: DurableState
+    """The durable state when the disk was opened."""
+
+    commit_index: int | None
+    """The last index of `record_commit` before the disk was opened; None if an earlier version has not recorded it."""
+
+    @property
+    def incarnation(self) -> int:
+        """How many times the disk has been opened, including now. Durable before the disk is used."""
+
+    @property
+    def records(self) -> int:
+        """The number of the last record, durable or not."""
+
+    def append(self, write: Persist) -> int:
+        """Add a record for the next `sync`; return its number.
+
+        Raises InvariantViolationError if it does not follow the log, or if its snapshot is not on disk.
+        """
+
+    async def sync(self) -> None:
+        """Make all appended records durable, in order. Raises DiskError."""
+
+    def record_commit(self, index: int) -> None:
+        """Record that the durable log is committed up to an index. This survives the process. Raises DiskError."""
+
+    def sync_commit(self) -> None:
+        """Begin to make the recorded commit index survive a power failure, too."""
+
+    async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
+        """Store the state machine after the entry at `index`, durably; return the snapshot's name. Raises DiskError.
+
+        Names sort by index. The chunks are read in another thread.
+        """
+
+    def read_snapshot(self, name: bytes) -> Iterable[bytes]:
+        """Return a snapshot in pieces.
+
+        Raises DiskError if it is damaged, MissingSnapshotError if there is no such snapshot.
+        """
+
+    def discard_before(self, snapshot: bytes) -> None:
+        """Remove the records and snapshots that this snapshot, now part of the durable state, replaces."""
+
+
+class Receiver(Protocol):
+    """The part of a driver that its transport uses. `Driver` and its `Timers` document the methods."""
+
+    timing: Timing
+    replica: Replica
+    new_machine: NewMachine
+    answer: Callable[[int], float | None]
+
+    @property
+    def has_capacity(self) -> bool: ...
+
+    @property
+    def is_leaderless(self) -> bool: ...
+
+    def receive(self, sender: int, message: Message, clock: int = 0, replica: Replica | None = None) -> None: ...
+
+    def heard_from(self, server: int, /) -> None: ...
+
+    def disconnected(self, server: int, /) -> None: ...
+
+    async def measure_read(self) -> float | None: ...
+
+    def distrusted(self, by: Mapping[int, str]) -> None: ...
+
+    def on_removed(self) -> None: ...
+
+    def fail(self, error: Exception) -> None: ...
+
+
+class Transport(Protocol):
+    """Sends messages to the other servers. Messages may be lost, duplicated and reordered."""
+
+    def send(self, to: int, message: Message, clock: int) -> None:
+        """Send a message, or drop it; returns at once. The snapshot of an InstallSnapshot message is sent first."""
+
+    def snapshots_under_way(self) -> tuple[int, ...]:
+        """Return the servers to which a snapshot is being sent."""
+
+    def start(self, driver: Receiver) -> None:
+        """Start to pass received messages to the driver."""
+
+    def set_roster(self, roster: Roster) -> None:
+        """Connect to the contacts in a roster, and end the connections of removed servers."""
+
+    def refuse(self, sender: int, reason: str) -> None:
+        """Log that a server has sent an invalid message, and end its connection for messages."""

@@ -1,0 +1,88 @@
+"""Checks of messages. The core refuses malformed ones; these refuse messages that no correct server sends now."""
+
+import time
+
+from raftimpl.core import types as core
+from raftimpl.core.checks import number_faults
+from raftimpl.node.driver.pending_requests import PendingReads
+from raftimpl.node.records import decode_member_change, decode_voters_change
+from raftimpl.node.replica import Replica
+
+MAX_PENDING_READS = 100
+"""Pending ReadIndex requests of one server at the leader. A server repeats a request only if the response is late."""
+
+
+MAX_NUMBER_IN_1970 = 2**50
+MAX_NUMBER_PER_SECOND = 1_000_000
+
+MAX_NUMBER_AHEAD = 1_000
+"""A number may exceed this server's own by this much, even if the clock is wrong."""
+
+
+def max_number(state: core.ServerState, seconds_since_1970: float) -> int:
+    """Return the greatest term or index that a correct server can have reached by now.
+
+    Each election uses one term, each entry one index, so the limit grows faster than any cluster needs. A faulty server
+    can neither exhaust the 64 bits, nor raise the numbers so far that servers which were offline refuse them. A limit
+    relative to this server's term would allow both. Clocks matter only after a server has sent a false number.
+    """
+    by_now = MAX_NUMBER_IN_1970 + int(max(0.0, seconds_since_1970) * MAX_NUMBER_PER_SECOND)
+    return max(by_now, state.current_term + MAX_NUMBER_AHEAD, state.log.last_index + MAX_NUMBER_AHEAD)
+
+
+def require_plausible(state: core.ServerState, input: core.Receive, clock: int) -> None:
+    """Raise MalformedInputError if no correct server can have sent the message; `clock` is its sender's."""
+    message = input.message
+    greatest = max_number(state, time.time())
+    for fault in number_faults(message, greatest):
+        raise core.MalformedInputError(f"{type(message).__name__}: {fault}")
+    if not 0 <= clock <= greatest:
+        raise core.MalformedInputError(f"the logical clock {clock} is not from 0 to {greatest}")
+    if isinstance(message, core.AppendEntriesResponse):
+        is_counted = state.role is core.Role.LEADER and message.term == state.current_term
+        if is_counted and message.read_round > state.read_round:
+            raise core.MalformedInputError(
+                f"a response to round {message.read_round}; the latest is {state.read_round}"
+            )
+
+
+def require_valid_request(request: core.ForwardedRequest, sender: int, replica: Replica) -> None:
+    """Raise MalformedInputError unless a request may be appended. A newer sender may know more commands."""
+    content = request.command or b""
+    if request.change is None:
+        origin = replica.decode_batch(content).origin
+        if origin != sender:
+            raise core.MalformedInputError(f"a forwarded request in the name of server {origin}")
+    elif isinstance(request.change, core.JointChange):
+        decode_voters_change(content)
+    elif (member := decode_member_change(content).member.number) != request.change.server:
+        raise core.MalformedInputError(f"a change of server {request.change.server} with the data of {member}")
+
+
+def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: PendingReads, replica: Replica) -> bool:
+    """Return whether a message must be processed; `reads` are this server's own. Raises like `require_plausible`.
+
+    Messages about reads may be superfluous: a server could fill another one's memory by repeating them.
+    """
+    require_plausible(state, input, clock)
+    match input.message:
+        case core.ForwardedRequest() as request:
+            require_valid_request(request, input.sender, replica)
+            return True
+        case core.ReadIndexRequest():
+            return sum(read.origin == input.sender for read in state.pending_reads) < MAX_PENDING_READS
+        case core.ReadIndexResponse(request_id=request_id):
+            is_known = any(read.request_id == request_id for read in state.confirmed_reads)
+            return reads.has_sent(request_id) and not is_known
+        case _:
+            return True
+
+
+def bytes_in(message: core.Message) -> int:
+    match message:
+        case core.AppendEntries(entries=entries):
+            return sum(len(entry.command or b"") for entry in entries)
+        case core.ForwardedRequest(command=command):
+            return len(command or b"")
+        case _:
+            return 0

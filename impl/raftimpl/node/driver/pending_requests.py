@@ -1,0 +1,247 @@
+"""Pending requests of this server's clients: writes until they are applied, reads until they are confirmed."""
+
+import math
+import secrets
+from asyncio import AbstractEventLoop, Future
+from collections import deque
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Any, NamedTuple
+
+import msgspec
+
+from raftimpl.codec import ENCODER
+from raftimpl.node.errors import OutcomeUnknownError, Reason, RequestRefusedError
+from raftimpl.node.limits import Limits, Timing
+from raftimpl.node.records import Batch
+from raftimpl.node.replica import MAX_INCARNATION_INCREASE, Applied, BatchNumber
+
+
+class ClientWrite(NamedTuple):
+    """A client's write; `future` is set to the result, or to an error after `deadline` (by the loop's clock).
+
+    Without a `command`, it only waits for its batch.
+    """
+
+    future: Future[Any]
+    deadline: float
+    command: msgspec.Raw | None
+
+
+class ProposedBatch(NamedTuple):
+    """A batch that is not applied yet. `content` is that of its log entry."""
+
+    sequence: int
+    writes: tuple[ClientWrite, ...]
+    content: bytes
+
+
+class PendingWrites:
+    """The pending writes of this server's clients. Batches of them become log entries.
+
+    Several batches may be `proposed` at a time. One that may have been lost is proposed again with the same number, so
+    it is applied once. One that a later batch has overtaken is never applied, so its writes get a new batch.
+    """
+
+    def __init__(self, loop: AbstractEventLoop, origin: int, incarnation: int, limits: Limits, timing: Timing) -> None:
+        self._loop = loop
+        self._limits = limits
+        self._timing = timing
+        self._origin = origin
+        self._incarnation = incarnation
+        self._sequence = 0
+        self._queued: deque[ClientWrite] = deque()
+        self._queued_bytes = 0
+        self._last_batch_at = -math.inf
+        self.proposed: deque[ProposedBatch] = deque()
+
+    def add(self, command: msgspec.Raw | None) -> Future[Any]:
+        """Add a write. Raises RequestRefusedError if too many are pending."""
+        is_full = len(self._queued) >= self._limits.waiting_requests
+        if is_full or self._queued_bytes >= self._limits.waiting_bytes:
+            raise RequestRefusedError(Reason.TOO_MANY_REQUESTS)
+        future: Future[Any] = self._loop.create_future()
+        self._queued.append(ClientWrite(future, self._loop.time() + self._timing.request_timeout, command))
+        self._queued_bytes += len(command or b"")
+        return future
+
+    def _pop(self) -> ClientWrite:
+        write = self._queued.popleft()
+        self._queued_bytes -= len(write.command or b"")
+        return write
+
+    @property
+    def next_batch_at(self) -> float | None:
+        """The time from which `next_batch` has a result; None if it must first get a write, or a batch be applied."""
+        if not self._queued or len(self.proposed) >= self._limits.proposed_batches:
+            return None
+        return self._last_batch_at + self._timing.batch_interval if self.proposed else -math.inf
+
+    def next_batch(self) -> bytes | None:
+        """Return the content of the next entry to propose; None if there is none now."""
+        due = self.next_batch_at
+        if due is None or due > self._loop.time():
+            return None
+        writes: list[ClientWrite] = []
+        size = 0
+        while self._queued and len(writes) < self._limits.batch_requests and size < self._limits.batch_bytes:
+            write = self._pop()
+            if not write.future.done():  # otherwise, it has timed out
+                writes.append(write)
+                size += len(write.command or b"")
+        if not writes:
+            return None
+        self._sequence += 1
+        self._last_batch_at = self._loop.time()
+        commands = tuple(write.command for write in writes if write.command is not None)
+        content = ENCODER.encode(Batch(self._origin, self._incarnation, self._sequence, commands))
+        self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content))
+        return content
+
+    def is_proposed(self, content: bytes | None) -> bool:
+        return any(batch.content == content for batch in self.proposed)
+
+    def on_applied(self, applied: Applied, content: bytes | None) -> None:
+        """Answer the clients of a batch, if it is one of this server."""
+        if applied.origin != self._origin or applied.is_repeated:
+            return
+        overtaken = self._take_up_to((applied.incarnation, applied.sequence))
+        if overtaken and overtaken[-1].content == content:
+            results = iter(applied.results)
+            for write in overtaken.pop().writes:
+                result = None if write.command is None else next(results)
+                if not write.future.done():
+                    write.future.set_result(result)
+        again = [write for batch in overtaken for write in batch.writes]
+        self._queued.extendleft(reversed(again))
+        self._queued_bytes += sum(len(write.command or b"") for write in again)
+
+    def on_restored(self, latest: BatchNumber) -> None:
+        """Handle a snapshot that may contain this server's batches up to `latest`. Their results are unknown."""
+        for batch in self._take_up_to(latest):
+            refuse((write.future for write in batch.writes), Reason.TIMED_OUT)
+
+    def _take_up_to(self, latest: BatchNumber) -> list[ProposedBatch]:
+        """Remove and return the batches that cannot be applied after the batch `latest`.
+
+        Exceed an incarnation that another server has used under this server's name: the replica would treat all later
+        batches as repeated. The new one is random, because an earlier run of this server may have done the same.
+        """
+        taken = []
+        while self.proposed and (self._incarnation, self.proposed[0].sequence) <= latest:
+            taken.append(self.proposed.popleft())
+        incarnation, _ = latest
+        if latest > (self._incarnation, self._sequence):
+            self._incarnation = incarnation + 1 + secrets.randbelow(MAX_INCARNATION_INCREASE // 2)
+            self._sequence = 0
+        return taken
+
+    def _proposed_writes(self) -> Iterator[ClientWrite]:
+        return (write for batch in self.proposed for write in batch.writes)
+
+    def expire(self) -> None:
+        now = self._loop.time()
+        while self._queued and self._queued[0].deadline <= now:
+            refuse([self._pop().future], Reason.TIMED_OUT)
+        refuse((write.future for write in self._proposed_writes() if write.deadline <= now), Reason.TIMED_OUT)
+
+    def refuse_all(self, why: str) -> None:
+        refuse((write.future for write in (*self._queued, *self._proposed_writes())), Reason.STOPPED, why)
+        self._queued.clear()
+        self._queued_bytes = 0
+
+    def __len__(self) -> int:
+        return len(self._queued) + sum(len(batch.writes) for batch in self.proposed)
+
+
+class ClientRead(NamedTuple):
+    """A client's read. The answer to ReadIndex request `request_id`, or to a later one, confirms it."""
+
+    future: Future[None]
+    deadline: float
+    request_id: int
+
+
+def first_read_id(server: int, incarnation: int) -> int:
+    """Return the first id of a run's ReadIndex requests. Each run of a server has its own range of 2^35 ids."""
+    return ((server % 16) << 59) | (incarnation << 35)
+
+
+READS_PER_ROUND = 50
+"""Reads that continue in one round of the event loop: some milliseconds of work."""
+
+
+class PendingReads:
+    """The pending linearizable reads of this server's clients.
+
+    One ReadIndex request confirms all reads that began before it. If its answer is late, another request is sent, and
+    the answer to either counts. `first_id` is the id of the first request; ids must never be reused (see
+    `raftimpl.core.types.ReadRequest`).
+    """
+
+    def __init__(self, loop: AbstractEventLoop, first_id: int, timing: Timing, limits: Limits) -> None:
+        self._loop = loop
+        self._timing = timing
+        self._limits = limits
+        self._first_id = first_id
+        self._next_id = first_id
+        self._waiting: list[ClientRead] = []
+        self._requested_at = -math.inf
+
+    def add(self) -> Future[None]:
+        """Add a read; its future is set when the read is confirmed. Raises RequestRefusedError if too many wait."""
+        if len(self._waiting) >= self._limits.waiting_requests:
+            raise RequestRefusedError(Reason.TOO_MANY_REQUESTS)
+        future: Future[None] = self._loop.create_future()
+        self._waiting.append(ClientRead(future, self._loop.time() + self._timing.request_timeout, self._next_id))
+        return future
+
+    def next_read_index_request(self) -> int | None:
+        """Return the id of a ReadIndex request to send now; None if no read needs one, or the last is not late yet."""
+        now = self._loop.time()
+        is_late = now - self._requested_at > 2 * self._timing.heartbeat_interval
+        is_pending = any(read.request_id < self._next_id for read in self._waiting)
+        if not self._waiting or (is_pending and not is_late):
+            return None
+        self._requested_at = now
+        self._next_id += 1
+        return self._next_id - 1
+
+    def has_sent(self, request_id: int) -> bool:
+        return self._first_id <= request_id < self._next_id
+
+    def on_confirmed(self, request_id: int) -> None:
+        """Let the reads continue that began before the request with this id."""
+        self._release(iter([read.future for read in self._waiting if read.request_id <= request_id]))
+        self._waiting = [read for read in self._waiting if read.request_id > request_id]
+
+    def _release(self, futures: Iterator[Future[None]]) -> None:
+        """Let some reads continue in this round of the event loop, and the others in the next ones.
+
+        A client may have thousands of reads waiting; all at once would delay everyone else.
+        """
+        released = [*islice(futures, READS_PER_ROUND)]
+        for future in released:
+            if not future.done():
+                future.set_result(None)
+        if len(released) == READS_PER_ROUND:
+            self._loop.call_soon(self._release, futures)
+
+    def request_again(self) -> None:
+        """Send the next request at once: the last one may not have reached a leader."""
+        self._requested_at = -math.inf
+
+    def expire(self) -> None:
+        now = self._loop.time()
+        refuse((read.future for read in self._waiting if read.deadline <= now), Reason.TIMED_OUT)
+        self._waiting = [read for read in self._waiting if not read.future.done()]
+
+    def refuse_all(self, why: str) -> None:
+        refuse((read.future for read in self._waiting), Reason.STOPPED, why)
+        self._waiting.clear()
+
+
+def refuse(futures: Iterable[Future[Any]], reason: Reason, detail: str = "") -> None:
+    for future in futures:
+        if not future.done():
+            future.set_exception(OutcomeUnknownError(reason, detail))

@@ -1,0 +1,99 @@
+"""Snapshots of the state machine and log compaction (section 7), so that neither log nor disk grows with history."""
+
+import asyncio
+from collections.abc import Callable, Iterable
+
+from raftimpl.core.types import Compact, Entry, Input, MalformedInputError, ServerState, Snapshot
+from raftimpl.node.driver.interfaces import Disk
+from raftimpl.node.errors import DiskError
+from raftimpl.node.limits import Limits
+from raftimpl.node.replica import NewMachine, Replica, from_snapshot
+from raftimpl.node.storage.snapshots import snapshot_index
+
+
+class Snapshotter:
+    """Saves snapshots in the background, then compacts the log.
+
+    The log is compacted only after `catch_up_entries` more entries: followers that lag less than that need no snapshot.
+    """
+
+    def __init__(self, disk: Disk, limits: Limits, latest: Snapshot) -> None:
+        self._disk = disk
+        self._limits = limits
+        self._saved_index = latest.last_included_index
+        self._bytes = 0  # in the log since the last snapshot was started
+        self._task: asyncio.Task[bytes] | None = None
+        self._task_index = 0
+        self._ready: Compact | None = None
+        self._installed = latest
+
+    def on_applied(self, entry: Entry, replica: Replica) -> None:
+        """Start a snapshot if it is time. At other moments, the machine may be in the middle of an entry."""
+        self._bytes += len(entry.command or b"")
+        limits = self._limits
+        # A snapshot copies the whole state. At fixed distances, filling a machine would take quadratic time.
+        is_large = self._bytes >= max(limits.snapshot_bytes, replica.stepped.size // 4)
+        is_long = replica.applied_index - self._saved_index >= limits.snapshot_entries
+        if self._task is None and self._ready is None and (is_large or is_long):
+            self._task_index = replica.applied_index
+            self._bytes = 0
+            self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, replica.to_snapshot()))
+
+    def on_restored(self, snapshot: Snapshot) -> None:
+        self._saved_index = snapshot.last_included_index
+        self._bytes = 0
+        self._ready = None
+
+    def compact(self, state: ServerState, replica: Replica, enqueue: Callable[[Input], None]) -> None:
+        """Compact the log, if it is time. Raises DiskError if the last snapshot failed."""
+        if state.log.snapshot != self._installed:
+            self._installed = state.log.snapshot
+            self._disk.discard_before(self._installed.content)
+        if self._task is not None and self._task.done():
+            content = self._task.result()
+            self._task = None
+            if self._task_index >= self._saved_index:
+                self._saved_index = self._task_index
+                self._ready = Compact(self._task_index, content)
+        limits = self._limits
+        if self._ready and (
+            replica.applied_index - self._ready.last_included_index >= limits.catch_up_entries
+            or self._bytes >= limits.catch_up_bytes
+        ):
+            enqueue(self._ready)
+            self._ready = None
+
+    async def finish(self) -> None:
+        if self._task is not None:
+            await asyncio.gather(self._task, return_exceptions=True)
+
+
+def replica_from_disk(disk: Disk, index: int, new_machine: NewMachine) -> Replica:
+    """Return the replica of the snapshot on disk, with the entries up to `index` applied.
+
+    Raises DiskError and StateMachineError.
+    """
+    log = disk.durable.log
+    name = log.snapshot.content
+    try:
+        replica = load_replica(name, disk.read_snapshot(name), new_machine) if name else Replica(new_machine)
+    except MalformedInputError as error:
+        raise DiskError(f"this version cannot read the snapshot at the beginning of the log: {error}") from error
+    for at in range(log.first_index, index + 1):
+        entry = log.entry_at(at)
+        replica.apply(at, entry.command, is_awaited=False, configuration=entry.configuration)
+    return replica
+
+
+def load_replica(name: bytes, chunks: Iterable[bytes], new_machine: NewMachine) -> Replica:
+    """Return the replica of a snapshot.
+
+    Raises MalformedInputError if it is invalid, or if its index is not the one in the name.
+    """
+    replica = from_snapshot(chunks, new_machine)
+    if replica.applied_index != snapshot_index(name):
+        raise MalformedInputError(f"invalid snapshot {name.decode()}: its last entry is {replica.applied_index}")
+    for origin, (incarnation, sequence) in replica.sessions.items():
+        if not (0 <= origin < 2**63 and 0 <= incarnation < 2**63 and 0 <= sequence < 2**63):
+            raise MalformedInputError(f"invalid batch number {incarnation}/{sequence} of server {origin}")
+    return replica

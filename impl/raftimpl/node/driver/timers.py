@@ -1,0 +1,127 @@
+"""The timers of a node: election timeouts, heartbeats, and the leader's check that a quorum answers."""
+
+import math
+from asyncio import AbstractEventLoop, TimerHandle
+from collections.abc import Callable
+from random import Random
+
+from raftimpl.core import types as core
+from raftimpl.core.raft import Raft
+from raftimpl.node.limits import Timing
+
+DISCONNECTED_LEADER_TIMEOUT = 0.3, 1.0
+"""The rest of an election timeout after the leader's connection has ended: a random part in this range.
+
+The leader has most likely crashed. If not, it connects again at once. Timeouts may have any length (section 5.6): short
+ones at worst cause an unnecessary election.
+"""
+
+
+class Timers:
+    """The timers of one node. They enqueue inputs for the core.
+
+    `tick` is called about once a heartbeat interval, `fail` with any exception, which stops the timers.
+    """
+
+    def __init__(
+        self,
+        loop: AbstractEventLoop,
+        timing: Timing,
+        raft: Raft,
+        state: core.ServerState,
+        random: Random,
+        enqueue: Callable[[core.Input], None],
+        tick: Callable[[], None],
+        fail: Callable[[Exception], None],
+    ) -> None:
+        self._loop = loop
+        self._timing = timing
+        self._raft = raft
+        self._random = random
+        self._enqueue = enqueue
+        self._tick = tick
+        self._fail = fail
+        self._state = state
+        self._handle: TimerHandle | None = None
+        self._election_due = 0.0
+        self._next_check = math.inf
+        self._last_heard: dict[int, float] = {}
+        self._leader_heard = -math.inf
+
+    def start(self) -> None:
+        self.reset_election()
+        self._check()
+
+    def stop(self) -> None:
+        if self._handle:
+            self._handle.cancel()
+
+    def reset_election(self) -> None:
+        """Start a new, randomly chosen election timeout (section 5.2)."""
+        self._election_due = self._loop.time() + self._timing.election_timeout * (1 + self._random.random())
+
+    @property
+    def hears_leader(self) -> bool:
+        """Whether this server leads, or has heard from a leader within the minimum election timeout (thesis 4.2.3)."""
+        return self._is_leader or self._loop.time() - self._leader_heard < self._timing.election_timeout
+
+    def on_received(self, sender: int, message: core.Message) -> None:
+        """Note that a message has arrived, which may wait before it is processed."""
+        if sender == self._state.leader_id and isinstance(message, core.AppendEntries | core.InstallSnapshot):
+            self._leader_heard = self._loop.time()
+
+    def heard_from(self, sender: int) -> None:
+        """Note that a server is alive, for example while it sends a snapshot. This delays an election."""
+        self._last_heard[sender] = self._loop.time()
+        if self._state.leader_id in (None, sender):
+            self.reset_election()
+
+    def disconnected(self, sender: int) -> None:
+        """Note that the connection from a server has ended. A live leader reconnects within a few heartbeats."""
+        if self._state.leader_id == sender:
+            self._leader_heard = -math.inf
+            timeout = self._timing.election_timeout * self._random.uniform(*DISCONNECTED_LEADER_TIMEOUT)
+            self._election_due = min(self._election_due, self._loop.time() + timeout)
+
+    @property
+    def _is_leader(self) -> bool:
+        return self._state.role is core.Role.LEADER
+
+    def on_step(self, input: core.Input, state: core.ServerState) -> None:
+        was_leader = self._is_leader
+        self._state = state
+        if self._is_leader and not was_leader:
+            self._last_heard.clear()
+        if was_leader and not self._is_leader:
+            self.reset_election()
+        if isinstance(input, core.Receive) and isinstance(input.message, core.AppendEntriesResponse):
+            self._last_heard[input.sender] = self._loop.time()
+
+    def _check(self) -> None:
+        """Enqueue an input for each expired timer, then schedule the next check."""
+        now = self._loop.time()
+        timing = self._timing
+        try:
+            if now - self._next_check > timing.election_timeout / 2:
+                # This server itself was delayed, and has not read the latest messages yet.
+                self.reset_election()
+                self._last_heard.clear()
+            if self._is_leader:
+                self._enqueue(core.HeartbeatTimeout())
+                since = now - timing.election_timeout
+                peers = self._raft.peers(self._state)  # one that has just joined has its time to answer, too
+                answering = {peer for peer in peers if self._last_heard.setdefault(peer, now) >= since}
+                if not self._raft.is_quorum(self._state, {self._state.id, *answering}):  # thesis 6.2
+                    self._enqueue(core.CheckQuorum())
+            elif now >= self._election_due:
+                self.reset_election()
+                self._enqueue(core.ElectionTimeout())
+            self._tick()
+        except Exception as error:  # the event loop would only log it
+            self._fail(error)
+            return
+        wait = timing.heartbeat_interval
+        if not self._is_leader:
+            wait = max(0.001, min(wait, self._election_due - now))
+        self._next_check = now + wait
+        self._handle = self._loop.call_later(wait, self._check)

@@ -1,0 +1,48 @@
+"""Work of the state machine that may take long, in slices, so that heartbeats and reads continue."""
+
+from asyncio import AbstractEventLoop, TimerHandle
+from collections import deque
+from collections.abc import Callable
+
+from raftimpl.node.limits import Timing
+from raftimpl.steps import Steps
+
+
+class WorkQueue:
+    """Runs jobs in order. Short ones end within the call of `run`; the others continue after pauses.
+
+    An exception of a job is passed to `fail`, and ends all work.
+    """
+
+    def __init__(self, loop: AbstractEventLoop, timing: Timing, fail: Callable[[Exception], None]) -> None:
+        self._loop = loop
+        self._timing = timing
+        self._fail = fail
+        self._jobs: deque[Steps[None]] = deque()
+        self._pause: TimerHandle | None = None
+        self._is_stopped = False
+
+    def __len__(self) -> int:
+        return len(self._jobs)
+
+    def run(self, job: Steps[None]) -> None:
+        self._jobs.append(job)
+        if self._pause is None:
+            self._run_slice()
+
+    def stop(self) -> None:
+        self._is_stopped = True
+
+    def _run_slice(self) -> None:
+        self._pause = None
+        end = self._loop.time() + self._timing.work_slice
+        try:
+            while self._jobs and not self._is_stopped:
+                for _ in self._jobs[0]:
+                    if self._loop.time() >= end:
+                        self._pause = self._loop.call_later(self._timing.work_pause, self._run_slice)
+                        return
+                self._jobs.popleft()
+        except Exception as error:  # the event loop would only log it
+            self.stop()
+            self._fail(error)

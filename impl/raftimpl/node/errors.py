@@ -1,0 +1,75 @@
+"""The errors that stop a node, and those of single requests."""
+
+import enum
+
+from raftimpl.core.types import RaftError
+
+
+class ConfigurationError(RaftError):
+    """Invalid options. The text names the option and the expected value."""
+
+
+class DiskError(RaftError):
+    """The disk is unusable, for example full, damaged, or in use. The text says where, and what to do.
+
+    A running node must then stop, because it does not know which of its last writes are durable.
+    """
+
+
+class RemovedError(RaftError):
+    """This server is no longer a member, so its data folder is of no use."""
+
+
+class MissingSnapshotError(DiskError):
+    """There is no snapshot with this name: it was never stored, or a newer one has replaced it. The disk is intact."""
+
+
+class StateMachineError(RaftError):
+    """The state machine has raised an exception, which is the `__cause__`.
+
+    The node stops, because the machine may be half changed. The log keeps all commands, and a corrected machine gets
+    them at the next start.
+    """
+
+
+class Reason(enum.Enum):
+    """Why a request has failed."""
+
+    # The request has had no effect
+    INVALID_COMMAND = "invalid command"
+    TOO_MANY_REQUESTS = "too many requests are waiting"
+    NOT_LEADER = "this node is not the leader"
+    NOT_A_VOTER = "the member is not a voter"
+    INVALID_URLS = "the URLs of the member are invalid"
+    URL_IN_USE = "another member has this URL"
+    UNKNOWN_MEMBER = "there is no such member"
+    NOT_A_LEARNER = "the member is not a learner"
+    LEARNER_BEHIND = "the learner has not caught up"
+    TOO_MANY_LEARNERS = "the cluster has too many learners"
+    TOO_FEW_STARTED = "too few voters would be left that have started"
+    TOO_FEW_CONNECTED = "too few voters would be left that this node reaches"
+
+    # It may still take effect
+    TIMED_OUT = "no quorum has answered in time"
+    STOPPED = "the node has stopped"
+    TRANSFER_TIMED_OUT = "no other node has become the leader in time"
+
+
+class RequestFailedError(RaftError):
+    """A request to a node has failed, for a `reason`."""
+
+    def __init__(self, reason: Reason, detail: str = "") -> None:
+        super().__init__(reason, detail)
+        self.reason = reason
+        self.detail = detail
+
+    def __str__(self) -> str:
+        return f"{self.reason.value}: {self.detail}" if self.detail else self.reason.value
+
+
+class RequestRefusedError(RequestFailedError):
+    """The request has had no effect, and never will."""
+
+
+class OutcomeUnknownError(RequestFailedError):
+    """The request may have taken effect, or may do so later, at most once. To repeat it is to make another request."""

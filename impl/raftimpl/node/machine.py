@@ -1,0 +1,166 @@
+"""What a node replicates: a deterministic state machine (Raft paper, section 2)."""
+
+import inspect
+import reprlib
+from collections.abc import Iterable, Iterator
+from typing import Any, Protocol, get_type_hints, runtime_checkable
+
+import msgspec
+
+from raftimpl.codec import ENCODER
+from raftimpl.node.errors import ConfigurationError, Reason, RequestRefusedError, StateMachineError
+from raftimpl.steps import Steps
+
+MAX_COMMAND_BYTES = 12 << 20
+"""With the rest of its batch, such a command fits into one message."""
+
+
+class StateMachine(Protocol):
+    """The state that every node has a copy of. A new instance has the initial state.
+
+    Examples:
+        >>> class Counter:
+        ...     value = 0
+        ...     def apply(self, amount: int) -> int:
+        ...         self.value += amount
+        ...         return self.value
+        ...     def snapshot(self) -> bytes:
+        ...         return b"%d" % self.value
+        ...     def restore(self, snapshot: bytes) -> None:
+        ...         self.value = int(snapshot)
+    """
+
+    def apply(self, command: Any, /) -> Any:
+        """Execute a committed command, and return the result for its client.
+
+        The annotation of `command` is the type of all commands: anything that msgspec can decode, such as a dataclass
+        or a union of tagged Structs. The new state and the result must depend on the state and the command alone: not
+        on clocks, random numbers, files, or the order of a set. An exception stops the node; to refuse a command,
+        return a value that says so.
+        """
+
+    def snapshot(self) -> bytes:
+        """Return the whole state. Equal states need not have equal bytes."""
+
+    def restore(self, snapshot: bytes, /) -> None:
+        """Take the state in a result of `snapshot`. It is called on a new instance, perhaps in another thread."""
+
+
+@runtime_checkable
+class SteppedMachine(Protocol):
+    """A state machine for large commands and states, such as etcd's store: no call holds up the event loop for long."""
+
+    command_type: Any
+
+    skips_invalid_commands: bool
+    """Whether to skip a committed batch with a command of another type, or else to stop. Skipping is safe only if all
+    versions of the machine know the same commands."""
+
+    @property
+    def size(self) -> int:
+        """The approximate bytes of a snapshot. A larger state gets fewer snapshots."""
+
+    def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
+        """Like `StateMachine.apply`. Readers between the steps must see the state before the command.
+
+        Unless the result `is_awaited`, no client gets it.
+        """
+
+    def tidy_in_steps(self) -> Steps[None] | None:
+        """Return work that changes no result, such as freeing memory, or None. Commands run between its steps."""
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        """Return the current state. Another thread reads the pieces, while the machine changes."""
+
+    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
+        """Like `StateMachine.restore`; the pieces have any size. Raises MalformedInputError for an invalid snapshot."""
+
+
+class InOneStep:
+    """A `StateMachine` as a `SteppedMachine`. Raises ConfigurationError if it is none."""
+
+    skips_invalid_commands = False
+
+    def __init__(self, machine: StateMachine) -> None:
+        self.command_type = command_type_of(machine)
+        self.size = 0
+        self._machine = machine
+
+    def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
+        yield
+        return self._machine.apply(command)
+
+    def tidy_in_steps(self) -> None:
+        return None
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        try:
+            snapshot: object = self._machine.snapshot()
+        except Exception as error:
+            raise failure(self._machine, "snapshot", error) from error
+        if not isinstance(snapshot, bytes):
+            raise StateMachineError(f"{name_of(self._machine)}.snapshot returns {name_of(snapshot)}: expected bytes")
+        self.size = len(snapshot)
+        return iter((snapshot,))
+
+    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
+        snapshot = b"".join(pieces)
+        self.size = len(snapshot)
+        try:
+            self._machine.restore(snapshot)
+        except Exception as error:
+            raise failure(self._machine, "restore", error) from error
+
+
+def name_of(value: object) -> str:
+    return type(value).__name__
+
+
+def failure(machine: object, doing: str, error: Exception) -> StateMachineError:
+    return StateMachineError(
+        f"{name_of(machine)} has failed to {doing}: {name_of(error)}: {error}. No committed command is lost: correct"
+        " the machine, and start the node again"
+    )
+
+
+def command_type_of(machine: object) -> Any:
+    """Return the annotation of the parameter of `apply`; Any if there is none. Raises ConfigurationError."""
+    for name in ("apply", "snapshot", "restore"):
+        method = getattr(machine, name, None)
+        if not callable(method) or inspect.iscoroutinefunction(method):
+            raise ConfigurationError(f"{name_of(machine)} is no state machine: expected a method {name}, without async")
+    apply = machine.apply  # type: ignore[attr-defined]
+    try:
+        signature = inspect.signature(apply)
+        (parameter,) = signature.bind(None).arguments
+        command_type = get_type_hints(apply, include_extras=True).get(parameter, Any)
+        msgspec.msgpack.Decoder(command_type)
+    except (TypeError, NameError) as error:
+        raise ConfigurationError(
+            f"{name_of(machine)}.apply: expected one parameter, of a type that msgspec can decode: {error}"
+        ) from error
+    return command_type
+
+
+class CommandEncoder:
+    """Encodes the commands of a type, and refuses those that the state machine would not get as they are."""
+
+    def __init__(self, command_type: Any) -> None:
+        self._decode = msgspec.msgpack.Decoder(command_type).decode
+
+    def encode(self, command: object) -> msgspec.Raw:
+        """Raises RequestRefusedError, also if the `__post_init__` of a command raises TypeError or ValueError."""
+        try:
+            encoded = ENCODER.encode(command)
+            decoded = self._decode(encoded)
+        except (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError) as error:
+            raise refusal(command, str(error)) from error
+        if len(encoded) > MAX_COMMAND_BYTES:
+            raise refusal(command, f"it has {len(encoded):,} bytes: expected at most {MAX_COMMAND_BYTES:,}")
+        if type(decoded) is not type(command) and decoded != command:
+            raise refusal(command, f"the machine would get {name_of(decoded)}: see the annotation of its method apply")
+        return msgspec.Raw(encoded)
+
+
+def refusal(command: object, why: str) -> RequestRefusedError:
+    return RequestRefusedError(Reason.INVALID_COMMAND, f"{reprlib.repr(command)}: {why}")

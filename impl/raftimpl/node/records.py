@@ -1,0 +1,76 @@
+"""The records of a node in log entries and snapshots, in MessagePack. They are on disk, so they must not change."""
+
+from typing import Annotated, Generic, TypeVar
+
+import msgspec
+
+from raftimpl.codec import decoder
+
+Command = TypeVar("Command")
+
+
+class Record(msgspec.Struct, frozen=True, array_like=True, tag=True):
+    """The base of all records."""
+
+
+class Member(Record, frozen=True):
+    """A member of the cluster. `number` is its id in the core; clients know its `id`, an unsigned 64-bit number.
+
+    A member that has never started has no name. `is_learner`: it remains a learner until a client promotes it.
+    That is the request of the operator; the role is in the core's configuration.
+    """
+
+    number: Annotated[int, msgspec.Meta(ge=0)]
+    id: Annotated[int, msgspec.Meta(ge=0)]
+    name: str
+    peer_urls: tuple[str, ...]
+    is_learner: bool = False
+
+
+class Batch(Record, Generic[Command], frozen=True):
+    """The content of a log entry: commands from clients of one server.
+
+    `origin` is the server, `incarnation` increases with each of its starts, `sequence` numbers the batches of an
+    incarnation from 1.
+    """
+
+    origin: int
+    incarnation: int
+    sequence: int
+    commands: tuple[Command, ...]
+
+
+class MemberChange(Record, frozen=True):
+    """The content of a log entry that changes one member: the member after the change.
+
+    `last_change` is the index of the last change that the sender has applied; `token` makes the request unique.
+    """
+
+    member: Member
+    last_change: int
+    token: int
+
+
+class VotersChange(Record, frozen=True):
+    """The content of a log entry that begins joint consensus. The fields are those of a MemberChange."""
+
+    last_change: int
+    token: int
+
+
+class Sessions(Record, frozen=True):
+    """The beginning of a snapshot: the last applied index, and (origin, incarnation, sequence) of the last batches.
+
+    `members` are those that have changed since the cluster began, `last_change` is the index of the last change.
+    """
+
+    applied_index: int
+    sessions: tuple[tuple[int, int, int], ...]
+    members: tuple[Member, ...] = ()
+    last_change: int = 0
+
+
+decode_envelope = decoder(Batch[msgspec.Raw], "invalid batch")
+decode_member_change = decoder(MemberChange, "invalid member change")
+decode_voters_change = decoder(VotersChange, "invalid change of the voters")
+decode_sessions = decoder(Sessions, "invalid snapshot: expected a Sessions record first")

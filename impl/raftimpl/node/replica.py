@@ -1,0 +1,170 @@
+"""One copy of the replicated state: the state machine, the members, and the number of each server's last batch.
+
+A server combines its clients' commands into numbered batches. A batch that occurs twice in the log is recognized by its
+number and skipped the second time (thesis, section 6.3). So is one that a later batch has overtaken.
+"""
+
+import reprlib
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
+from itertools import chain
+from typing import Any, NamedTuple
+
+from msgspec.structs import replace
+
+from raftimpl.codec import ENCODER, decoder
+from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
+from raftimpl.node.errors import StateMachineError
+from raftimpl.node.machine import InOneStep, SteppedMachine, failure, name_of
+from raftimpl.node.records import Batch, Member, Sessions, decode_envelope, decode_member_change, decode_sessions
+from raftimpl.steps import Steps, result_of
+
+MAX_INCARNATION_INCREASE = 2**32
+"""The largest increase of a server's incarnation between two batches. Other batches are ignored, because an invalid one
+must not use up the numbers."""
+
+LENGTH_BYTES = 4
+"""A snapshot begins with the length of its Sessions record. The pieces of the state machine follow that record."""
+
+BatchNumber = tuple[int, int]
+"""The incarnation and the sequence number of a batch; later batches are greater. A plain tuple, because every log entry
+makes one."""
+
+NO_BATCH: BatchNumber = (0, 0)
+
+NewMachine = Callable[[], Any]
+"""Returns a `StateMachine` or a `SteppedMachine` in its initial state."""
+
+
+class Applied(NamedTuple):
+    """An applied batch, with the result of each command. A repeated batch has none."""
+
+    origin: int
+    incarnation: int
+    sequence: int
+    results: tuple[Any, ...]
+    is_repeated: bool
+
+
+class Replica:
+    """All servers that have applied the same log have equal replicas. Raises ConfigurationError for a wrong machine."""
+
+    def __init__(self, new_machine: NewMachine) -> None:
+        self.machine = new_machine()
+        self.stepped = self.machine if isinstance(self.machine, SteppedMachine) else InOneStep(self.machine)
+        self.sessions: dict[int, BatchNumber] = {}
+        """The last applied batch of each server."""
+        self.applied_index = 0
+        self.members: dict[int, Member] = {}
+        """The members that have changed since the cluster began, by number."""
+        self.last_change = 0
+        """The index of the last entry that has changed them."""
+        self.decode_batch = decoder(Batch[self.stepped.command_type], "invalid batch")  # type: ignore[name-defined]
+
+    def apply(
+        self, index: int, content: bytes | None, is_awaited: bool = True, configuration: Configuration | None = None
+    ) -> Applied | None:
+        """Apply a log entry without interruption; see `apply_in_steps`."""
+        applied = result_of(self.apply_in_steps(index, content, is_awaited, configuration))
+        tidying = self.stepped.tidy_in_steps()
+        if tidying:
+            result_of(tidying)
+        return applied
+
+    def apply_in_steps(
+        self, index: int, content: bytes | None, is_awaited: bool = True, configuration: Configuration | None = None
+    ) -> Steps[Applied | None]:
+        """Apply the log entry at an index, which must be the next; `content` is None for a no-op.
+
+        `configuration` is that of an entry that changes it. Between the steps, the machine may be read, but
+        `to_snapshot` must not be called. Unless the entry `is_awaited`, no client of this server needs the results.
+
+        Returns None for a no-op, a change of the members, and an invalid batch, which all servers skip. Raises
+        StateMachineError. Raises InvariantViolationError for any other index: applying an entry twice, or skipping one,
+        would make this replica differ.
+        """
+        if index != self.applied_index + 1:
+            raise InvariantViolationError(f"cannot apply entry {index} after entry {self.applied_index}")
+        applied = None
+        if configuration is not None:
+            self._change_members(index, content, configuration)
+        elif batch := self._batch_in(content):
+            applied = yield from self._apply_batch(batch, is_awaited)
+        self.applied_index = index
+        return applied
+
+    def _batch_in(self, content: bytes | None) -> Batch[Any] | None:
+        try:
+            return self.decode_batch(content or b"")
+        except MalformedInputError as error:
+            if self.stepped.skips_invalid_commands or not is_batch(content):
+                return None
+            raise StateMachineError(
+                f"entry {self.applied_index + 1} has a command that this version of {name_of(self.machine)} does not"
+                f" know: {error}. Start the node with a version that knows all commands in its log"
+            ) from error
+
+    def _apply_batch(self, batch: Batch[Any], is_awaited: bool) -> Steps[Applied | None]:
+        number = (batch.incarnation, batch.sequence)
+        last = self.sessions.get(batch.origin)
+        last_incarnation, _ = last or NO_BATCH
+        if batch.incarnation > last_incarnation + MAX_INCARNATION_INCREASE:
+            return None
+        if last and number <= last:
+            return Applied(batch.origin, *number, (), is_repeated=True)
+        self.sessions[batch.origin] = number
+        results = []
+        for command in batch.commands:
+            try:
+                results.append((yield from self.stepped.apply_in_steps(command, is_awaited)))
+            except Exception as error:
+                doing = f"apply {reprlib.repr(command)} in entry {self.applied_index + 1}"
+                raise failure(self.machine, doing, error) from error
+        return Applied(batch.origin, *number, tuple(results), is_repeated=False)
+
+    def _change_members(self, index: int, content: bytes | None, configuration: Configuration) -> None:
+        """Update the data of the members. Of two concurrent updates, the second has no effect."""
+        with suppress(MalformedInputError):  # the entries of joint consensus have no such data
+            change = decode_member_change(content or b"")
+            if change.member.number not in self.members or change.last_change == self.last_change:
+                self.members[change.member.number] = change.member
+        if configuration.outgoing:
+            for number in configuration.voters & self.members.keys():
+                self.members[number] = replace(self.members[number], is_learner=False)
+        self.members = {
+            number: self.members[number] for number in sorted(self.members) if number in configuration.members
+        }
+        self.last_change = index
+
+    def to_snapshot(self) -> Iterator[bytes]:
+        """Return the encoded state, in pieces. The replica may change before they are read."""
+        sessions = tuple((origin, *number) for origin, number in self.sessions.items())
+        first = ENCODER.encode(Sessions(self.applied_index, sessions, tuple(self.members.values()), self.last_change))
+        return chain((len(first).to_bytes(LENGTH_BYTES) + first,), self.stepped.snapshot_in_pieces())
+
+
+def is_batch(content: bytes | None) -> bool:
+    try:
+        decode_envelope(content or b"")
+    except MalformedInputError:
+        return False
+    return True
+
+
+def from_snapshot(pieces: Iterable[bytes], new_machine: NewMachine) -> Replica:
+    """Return the replica in a snapshot, whose pieces have any size. Raises MalformedInputError, StateMachineError."""
+    rest = iter(pieces)
+    start = bytearray()
+    while len(start) < (end := LENGTH_BYTES + int.from_bytes(start[:LENGTH_BYTES])):
+        piece = next(rest, None)
+        if piece is None:
+            raise MalformedInputError(f"invalid snapshot: incomplete record of {len(start)} bytes at the end")
+        start += piece
+    first = decode_sessions(start[LENGTH_BYTES:end])
+    replica = Replica(new_machine)
+    replica.stepped.restore_from_pieces(chain((bytes(start[end:]),), rest))
+    replica.applied_index = first.applied_index
+    replica.sessions = {origin: (incarnation, sequence) for origin, incarnation, sequence in first.sessions}
+    replica.members = {member.number: member for member in first.members}
+    replica.last_change = first.last_change
+    return replica

@@ -1,0 +1,62 @@
+"""The file `committed`: the commit index, so that a restarted server serves its data before there is a leader.
+
+Raft does not need it, so no write waits for its fsync. It is written before entries are applied, which is enough for a
+crash of the process. It is fsynced once a heartbeat interval and at a clean stop. So a power failure sets it back by
+about 100 ms, as it does etcd's database. The entries are still in the log.
+"""
+
+import zlib
+from pathlib import Path
+
+from raftimpl.node.errors import DiskError
+from raftimpl.node.storage.files import File, Files
+from raftimpl.node.storage.wal import LOST_STATE_ADVICE
+
+INDEX_BYTES = 8
+
+
+def encode_index(index: int) -> bytes:
+    """Return the content of the file. It fits into a sector, so disks write it atomically."""
+    encoded = index.to_bytes(INDEX_BYTES)
+    return encoded + zlib.crc32(encoded).to_bytes(4)
+
+
+class CommitFile:
+    """The file of a log that ends at `last_index`. `sync` may run in another thread. All methods raise DiskError."""
+
+    def __init__(self, files: Files, path: Path, last_index: int) -> None:
+        self._files = files
+        self._path = path
+        self._file: File | None = None
+        self.is_dirty = False
+        self.recovered = self._read(last_index) if path.name in files.names(path.parent) else None
+        """The index when the file was opened; None in the folder of an earlier version."""
+
+    def _read(self, last_index: int) -> int:
+        content = self._files.read(self._path, max_bytes=len(encode_index(0)))
+        index = int.from_bytes(content[:INDEX_BYTES])
+        if content != encode_index(index):
+            raise DiskError(f"{self._path} is damaged: delete it; the server then learns its content from the leader")
+        if index > last_index:
+            raise DiskError(
+                f"{self._path} has index {index}, but the log ends at {last_index}: it is an old copy."
+                f" {LOST_STATE_ADVICE}"
+            )
+        return index
+
+    def write(self, index: int) -> None:
+        if self._file is None:
+            if self.recovered is None:
+                self._files.replace(self._path, encode_index(index))
+            self._file = self._files.open(self._path)
+        self._file.write(encode_index(index), 0)
+        self.is_dirty = True
+
+    def sync(self) -> None:
+        self.is_dirty = False
+        if self._file is not None:
+            self._file.sync_data()
+
+    def close(self) -> None:
+        if self._file is not None:
+            self._file.close()

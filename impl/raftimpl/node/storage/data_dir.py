@@ -1,0 +1,459 @@
+"""The data folder of a server.
+
+    lock           locked by the process that uses the folder
+    identity       the cluster and server to which the folder belongs
+    epochs         how often it was opened, and its latest epochs
+    peers          the latest epochs of the other servers
+    wal/           the write-ahead log, in segments
+    synced         the position up to which the log is durable
+    committed      the index up to which the log is known to be committed
+    snapshots/     snapshots of the state machine
+
+`identity` is written last; a folder without it was never fully created.
+
+Epochs detect a server that has lost votes or entries. A new data folder, or an old copy, lacks votes and entries that
+other servers rely on; acknowledged writes could be lost. So each opening of a folder adds a random epoch to
+it, and the other servers remember the latest one. If a server connects without the epoch that they remember, they
+refuse it.
+"""
+
+import asyncio
+import os
+from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
+from concurrent.futures import Executor, Future
+from contextlib import suppress
+from pathlib import Path
+from threading import Lock
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Snapshot, Value
+from raftimpl.node.errors import DiskError
+from raftimpl.node.records import Member
+from raftimpl.node.storage import wal
+from raftimpl.node.storage.commit_file import CommitFile, encode_index
+from raftimpl.node.storage.files import FREED_BYTES, SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
+from raftimpl.node.storage.snapshots import MAX_SNAPSHOT_BYTES, Snapshots, snapshot_index
+
+T = TypeVar("T")
+
+LOCK = "lock"
+IDENTITY = "identity"
+EPOCHS = "epochs"
+PEERS = "peers"
+WAL = "wal"
+SYNCED = "synced"
+COMMITTED = "committed"
+SNAPSHOTS = "snapshots"
+NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS)
+
+LOST_AND_FOUND = "lost+found"
+"""A new file system has this folder in its root, which operators use as the data folder."""
+
+EARLIER_EPOCHS = "openings"
+"""The name of the file `epochs` in folders of earlier versions."""
+
+# The last index and term in the snapshot with which a restored cluster begins.
+RESTORED_INDEX = 1
+RESTORED_TERM = 1
+
+MAX_EPOCHS = 4_096
+"""Epochs that a folder keeps. A server that restarts more often while another one is down will be refused by it."""
+
+
+class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers": "members"}):
+    """The members of a cluster when this server's data folder was created, and this server's number.
+
+    The cluster began with the servers 0 to `founders` - 1. `generation` counts its recoveries by --force-new-cluster,
+    which remove all other members, also those that the survivor has never heard of.
+    """
+
+    cluster_id: int
+    number: int
+    founders: int
+    servers: tuple[Member, ...]
+    generation: int = 0
+
+    @property
+    def me(self) -> Member:
+        return next(server for server in self.servers if server.number == self.number)
+
+    def with_me(self, me: Member) -> "Members":
+        return replace(self, servers=tuple(me if server.number == self.number else server for server in self.servers))
+
+    @property
+    def identity(self) -> wal.Identity:
+        return wal.Identity(self.cluster_id, self.me.id)
+
+
+class Owner(Value, frozen=True, omit_defaults=True):
+    """The content of the file `identity`: the format version, the ids in hexadecimal, and the rest of `Members`.
+
+    Folders of earlier versions have no members.
+    """
+
+    format: int
+    cluster: str
+    member: str
+    founders: int = 0
+    members: tuple[Member, ...] = ()
+    generation: int = 0
+
+
+class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "marks"}):
+    """The content of the file `epochs`: how often the folder was opened, and its latest epochs, oldest first.
+
+    `records` is the number of log records at the last opening: later, there can only be more. An epoch that no other
+    server has seen is not kept, because a server that fails to start may be restarted very often.
+    """
+
+    count: int = 0
+    records: int = 0
+    is_published: bool = False
+    epochs: tuple[int, ...] = ()
+
+    def opened_again(self, records: int, epoch: int) -> "Epochs":
+        """Return the epochs after another opening, with this number of log records."""
+        kept = self.epochs if self.is_published else self.epochs[:-1]
+        return Epochs(self.count + 1, records, False, (*kept, epoch)[-MAX_EPOCHS:])
+
+
+class DataDir:
+    """A `Disk` (see `raftimpl.node.driver.interfaces`) in a data folder. All methods but `append` may take long.
+
+    Syncs and snapshots have separate threads, so that neither waits for the other. After any error, all further calls
+    raise DiskError: the server must stop, and may be started again.
+    """
+
+    def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
+        """Open an existing, locked folder. All files are read and checked before anything is repaired."""
+        self.path = path
+        self._files = files
+        self._lock = lock
+        check_owner(files, path / IDENTITY, identity)
+        if EPOCHS not in files.names(path) and EARLIER_EPOCHS in files.names(path):
+            files.rename(path / EARLIER_EPOCHS, path / EPOCHS)
+        epochs = files.read_json(path / EPOCHS, Epochs)
+        self._peer_epochs = files.read_json(path / PEERS, dict[int, int])
+        self._log = wal.WriteAheadLog(files, path / WAL, path / SYNCED, identity)
+        self._snapshots = Snapshots(files, path / SNAPSHOTS)
+        if self._log.records < epochs.records:
+            raise DiskError(
+                f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the folder was last"
+                f" opened: it is an old copy. {wal.LOST_STATE_ADVICE}"
+            )
+        self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
+        self.incarnation = self._epochs.count
+        self._epochs_lock = Lock()
+        self.durable = self._log.recovered.durable
+        self._committed = CommitFile(files, path / COMMITTED, self.durable.log.last_index)
+        self.commit_index = self._committed.recovered
+        self._commit_sync: Future[None] | None = None
+        snapshot = self.durable.log.snapshot
+        if snapshot.last_included_index:
+            self._snapshots.verify(snapshot.content)
+        try:
+            self.repaired = self._log.repair()
+            """A description of the truncated part of the log; "" if nothing was truncated."""
+            self._snapshots.keep_only(snapshot.content)
+            self._log.discard()
+            files.remove_temporary(path)
+            files.replace_json(path / EPOCHS, self._epochs)
+        except BaseException:
+            self._log.close()
+            raise
+        self._failure: BaseException | None = None
+        self._syncing = files.system.threads(1, "sync")
+        self._storing = files.system.threads(4, "snapshots")
+
+    @classmethod
+    def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "DataDir":
+        """Open a server's data folder, or create it. A new folder records the `members`.
+
+        Raises DiskError if the folder is in use, belongs to another server, or has lost fsynced data, and for any error
+        of the operating system.
+        """
+        files = Files(system)
+        path = path.absolute()
+        lock = acquire_lock(files, path)
+        try:
+            if IDENTITY not in files.names(path):
+                require_no_data(files, path)
+                create_folder(files, path, members)
+            return cls(files, path, lock, members.identity)
+        except BaseException as error:
+            lock.close()
+            if isinstance(error, DiskError) and isinstance(error.__cause__, FileNotFoundError):
+                raise DiskError(
+                    f"{error}: restore it from an up-to-date copy; do not start the server without it"
+                ) from error.__cause__
+            raise
+
+    async def publish_epochs(self) -> tuple[int, ...]:
+        """Return the epochs of this folder, the latest last, for other servers. Raises DiskError.
+
+        The latest epoch is made durable first, because other servers may remember it.
+        """
+        if not self._epochs.is_published:
+            await self._run(self._storing, self._persist_epoch)
+        return self._epochs.epochs
+
+    def _persist_epoch(self) -> None:
+        with self._epochs_lock:
+            if not self._epochs.is_published:
+                published = replace(self._epochs, is_published=True)
+                self._files.replace_json(self.path / EPOCHS, published)
+                self._epochs = published
+
+    @property
+    def seen_peers(self) -> frozenset[int]:
+        """The numbers of the servers that have ever connected to this one."""
+        return frozenset(self._peer_epochs)
+
+    async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
+        """Return whether the server's data folder has the epoch seen last; if so, remember its latest one.
+
+        Raises DiskError.
+        """
+        return await self._run(self._storing, self._accept_peer, server, epochs)
+
+    def _accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
+        with self._epochs_lock:
+            remembered = self._peer_epochs.get(server)
+            if remembered is not None and remembered not in epochs:
+                return False
+            if epochs[-1] != remembered:
+                self._peer_epochs[server] = epochs[-1]
+                self._files.replace_json(self.path / PEERS, self._peer_epochs)
+            return True
+
+    @property
+    def records(self) -> int:
+        return self._log.records
+
+    def append(self, write: Persist) -> int:
+        self._require_usable()
+        if write.snapshot is not None and write.snapshot.content not in self._snapshots.names:
+            raise InvariantViolationError(
+                f"snapshot {write.snapshot.content!r} is not on disk, so the log cannot begin with it"
+            )
+        return self._log.append(write)
+
+    async def sync(self) -> None:
+        self._require_usable()
+        if self._log.has_obsolete_segment:  # the rest of `discard_before`
+            self._syncing.submit(self._run_guarded, self._log.discard, FREED_BYTES)
+        await self._run(self._syncing, self._log.write, self._log.take_batch())
+
+    def record_commit(self, index: int) -> None:
+        self._run_guarded(self._committed.write, index)
+
+    def sync_commit(self) -> None:
+        if self._committed.is_dirty and (self._commit_sync is None or self._commit_sync.done()):
+            self._commit_sync = self._storing.submit(self._run_guarded, self._committed.sync)
+
+    def begin_generation(self, members: Members) -> None:
+        """Record the next generation of this server, and forget its peers, whose numbers may be used again."""
+        write_identity(self._files, self.path, members)
+        self._peer_epochs.clear()
+        self._files.replace_json(self.path / PEERS, self._peer_epochs)
+
+    async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
+        return await self._run(self._storing, self._snapshots.save, index, chunks)
+
+    async def receive_snapshot(
+        self, name: bytes, chunks: AsyncIterator[bytes], load: Callable[[Iterable[bytes]], T]
+    ) -> T:
+        """Store a snapshot from another server durably; return the result of `load`.
+
+        `load` gets the bytes in another thread, before the snapshot is renamed to its final name. A snapshot with this
+        name may already exist.
+
+        Raises DiskError. Raises MalformedInputError, with nothing stored, for an invalid name, a wrong checksum, more
+        than MAX_SNAPSHOT_BYTES, or if `load` raises it.
+        """
+        snapshot_index(name)  # raises for an invalid name
+        writer = await self._run(self._storing, self._snapshots.new_writer)
+        try:
+            async for chunk in chunks:
+                if writer.size + len(chunk) > MAX_SNAPSHOT_BYTES:
+                    raise MalformedInputError(f"the snapshot is larger than {MAX_SNAPSHOT_BYTES} bytes")
+                await self._run(self._storing, writer.write, chunk)
+            return await self._run(self._storing, writer.load_and_finish, name, load)
+        except BaseException:
+            if self._failure is None:
+                self._storing.submit(self._run_guarded, writer.discard)
+            raise
+
+    def read_snapshot(self, name: bytes) -> Iterator[bytes]:
+        return self._snapshots.read(name)
+
+    def discard_before(self, snapshot: bytes) -> None:
+        self._require_usable()
+        if self._log.hard.snapshot.content != snapshot:
+            raise DiskError(f"{self.path}: snapshot {snapshot!r} is not part of the durable state")
+        self._syncing.submit(self._run_guarded, self._log.discard, FREED_BYTES)
+        self._storing.submit(self._run_guarded, self._snapshots.remove_before, snapshot)
+
+    def close(self) -> None:
+        """Finish the running work, then close and unlock the folder. Records that were not synced are lost."""
+        if not isinstance(self._failure, ClosedError):
+            self._failure = ClosedError(f"{self.path} was closed")
+            self._syncing.shutdown()
+            self._storing.shutdown()
+            with suppress(DiskError):  # the next start would only know an earlier commit index
+                self._committed.sync()
+            self._log.close()
+            self._committed.close()
+            self._lock.close()
+
+    def _require_usable(self) -> None:
+        if self._failure is not None:
+            raise DiskError(f"{self.path} is unusable since an earlier error: {self._failure}") from self._failure
+
+    def _run_guarded(self, work: Callable[..., T], *arguments: object) -> T:
+        """Do some work in this thread, unless an earlier one has failed."""
+        if not isinstance(self._failure, ClosedError):
+            self._require_usable()
+        try:
+            return work(*arguments)
+        except MalformedInputError:
+            raise
+        except BaseException as error:
+            self._failure = self._failure or error
+            raise
+
+    async def _run(self, thread: Executor, work: Callable[..., T], *arguments: object) -> T:
+        """Do some work in another thread, and wait for it. Cancelling this coroutine does not cancel the work."""
+        self._require_usable()
+        return await asyncio.shield(asyncio.wrap_future(thread.submit(self._run_guarded, work, *arguments)))
+
+
+class ClosedError(DiskError):
+    """The folder was closed."""
+
+
+def acquire_lock(files: Files, path: Path) -> File:
+    """Lock a data folder, or a new one; return the lock file, which contains the process id.
+
+    Raises DiskError if another process has locked the folder, or if it is not a data folder.
+    """
+    files.make_folder(path)
+    names = files.names(path)
+    others = [name for name in names if name.removesuffix(TEMPORARY_SUFFIX) not in (*NAMES, LOST_AND_FOUND)]
+    if IDENTITY not in names and others:
+        raise DiskError(
+            f"{path} is not a data folder, because it contains {others[0]!r}: expected an empty or a new folder"
+        )
+    lock = files.open(path / LOCK, os.O_RDWR | os.O_CREAT)
+    try:
+        if not lock.lock():
+            pid = b"".join(lock.chunks()).strip().decode("ascii", "replace")
+            holder = f"process {pid}" if pid.isdecimal() else "another process"
+            raise DiskError(f"{path} is in use by {holder}: stop that server first, or use another data folder")
+        lock.truncate(0)
+        lock.write(b"%d\n" % os.getpid(), 0)
+    except BaseException:
+        lock.close()
+        raise
+    return lock
+
+
+def restore_folder(
+    path: Path, chunks: Iterator[bytes], members_of: Callable[[str], Members], system: SystemCalls = SYSTEM_CALLS
+) -> Members:
+    """Create the data folder of a server in a new cluster that begins with a snapshot; return the members.
+
+    The snapshot must contain the state after entry RESTORED_INDEX. `members_of` gets its SHA-256 in hexadecimal.
+    Raises DiskError if the folder already contains data.
+    """
+    files = Files(system)
+    path = path.absolute()
+    with acquire_lock(files, path):
+        if IDENTITY in files.names(path):
+            raise DiskError(f"{path} already contains the data of a server: expected an empty or a new folder")
+        require_no_data(files, path)
+        name = Snapshots(files, path / SNAPSHOTS).save(RESTORED_INDEX, chunks)
+        checksum = name.decode().partition("-")[2]
+        members = members_of(checksum)
+        snapshot = Snapshot(RESTORED_INDEX, RESTORED_TERM, name)
+        hard = wal.HardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
+        create_folder(files, path, members, hard)
+        return members
+
+
+def require_no_data(files: Files, path: Path) -> None:
+    """Prepare a folder without identity for its first data. Raises DiskError if it contains data."""
+    files.make_folder(path / WAL)
+    files.make_folder(path / SNAPSHOTS)
+    segments = files.names(path / WAL)
+    first = "0001.wal"
+    has_data = files.names(path / SNAPSHOTS) or not {first, first + TEMPORARY_SUFFIX}.issuperset(segments)
+    if not has_data and first in segments:  # it may contain only its header
+        data = memoryview(files.read(path / WAL / first))
+        header = wal.record_at(data, 0, 0)
+        has_data = bool(header.fault) or header.end < len(data)
+    if has_data:
+        raise DiskError(
+            f"{path / IDENTITY} is missing, but the folder contains data: restore the file; do not start the server"
+            " without it. If `raftproof snapshot restore` was interrupted, remove the folder and repeat the command"
+        )
+    files.sync_parents(path / WAL)
+
+
+def create_folder(files: Files, path: Path, members: Members, hard: wal.HardState = wal.EMPTY_STATE) -> None:
+    """Create the files of a data folder, the identity last. `hard` is the state with which the log begins."""
+    wal.create_log(files, path / WAL, path / SYNCED, members.identity, hard)
+    files.replace_json(path / EPOCHS, Epochs())
+    files.replace_json(path / PEERS, {})
+    files.replace(path / COMMITTED, encode_index(0))
+    write_identity(files, path, members)
+
+
+def write_identity(files: Files, path: Path, members: Members) -> None:
+    owner = Owner(
+        wal.FORMAT,
+        f"{members.cluster_id:x}",
+        f"{members.me.id:x}",
+        members.founders,
+        members.servers,
+        members.generation,
+    )
+    files.replace_json(path / IDENTITY, owner)
+
+
+def is_new_folder(path: Path, system: SystemCalls) -> bool:
+    """Return whether a data folder has yet to be created. Raises DiskError."""
+    return not system.isdir(str(path)) or IDENTITY not in Files(system).names(path)
+
+
+def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members | None:
+    """Return the members in the file `identity`; None for a new folder, and for one of an earlier version.
+
+    Also None if the file cannot be read: `DataDir.create_or_open` will report that.
+    """
+    try:
+        owner = Files(system).read_json(path / IDENTITY, Owner)
+    except DiskError:
+        return None
+    numbers = [server.number for server in owner.members if f"{server.id:x}" == owner.member]
+    if not numbers:
+        return None
+    return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members, owner.generation)
+
+
+def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:
+    """Raise DiskError if a folder belongs to another server, or has another format."""
+    owner = files.read_json(path, Owner)
+    if owner.format != wal.FORMAT:
+        raise DiskError(f"{path} has format {owner.format}; this version reads format {wal.FORMAT}")
+    for kind, found, expected in (
+        ("cluster", owner.cluster, f"{identity.cluster:x}"),
+        ("member", owner.member, f"{identity.member:x}"),
+    ):
+        if found != expected:
+            raise DiskError(
+                f"{path.parent} belongs to {kind} {found}, but this server to {kind} {expected}:"
+                " use a separate data folder for each server, and always the same --initial-cluster-token"
+            )

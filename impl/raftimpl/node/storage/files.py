@@ -1,0 +1,268 @@
+"""File operations of the data folder. Errors name the file and say what to do.
+
+Small files contain one readable line of JSON, then its CRC-32.
+"""
+
+import contextlib
+import errno
+import fcntl
+import os
+import stat
+import zlib
+from collections.abc import Iterator
+from concurrent.futures import Executor, ThreadPoolExecutor
+from pathlib import Path
+from random import Random, SystemRandom
+from typing import Self, TypeVar
+
+import msgspec
+
+from raftimpl.node.errors import DiskError
+
+T = TypeVar("T")
+
+CHUNK_BYTES = 1 << 20
+"""Bytes to read at once."""
+
+FREED_BYTES = 16 << 20
+"""Disk space to free at once. Freeing gigabytes can block all fsyncs for longer than an election timeout."""
+
+MAX_FILE_BYTES = 2 << 30
+"""More than any log segment has. Without a limit, a sparse file could fill the memory."""
+
+MAX_JSON_FILE_BYTES = 1 << 20
+"""Several times the size of the largest one, `epochs`."""
+
+TEMPORARY_SUFFIX = ".new"
+"""The suffix of files that are being written. They are removed at the next start."""
+
+ADVICE = {
+    errno.ENOSPC: "free some space on this disk, then start again; no acknowledged write is lost",
+    errno.EDQUOT: "raise the disk quota of this user, then start again; no acknowledged write is lost",
+    errno.EFBIG: "raise the limit on file sizes (ulimit -f), then start again; no acknowledged write is lost",
+    errno.EROFS: "the file system is mounted read-only; mount it read-write, or use another one",
+    errno.EACCES: "the server's user must own the data folder and have access to its parent folders",
+    errno.EPERM: "the server's user must own the data folder and have access to its parent folders",
+    errno.ENOTDIR: "expected the path of a folder, existing or new",
+    errno.EEXIST: "expected the path of a folder, existing or new",
+    errno.EIO: "the device has failed; replace it",
+    errno.EMFILE: "raise the limit on open files (ulimit -n)",
+}
+"""What to do about an error, by its errno."""
+
+
+class SystemCalls:
+    """The system calls for disks, threads and random numbers. Simulations replace them."""
+
+    random: Random = SystemRandom()
+
+    def threads(self, count: int, name: str) -> Executor:
+        return ThreadPoolExecutor(count, name)
+
+    open = staticmethod(os.open)
+    close = staticmethod(os.close)
+    pread = staticmethod(os.pread)
+    pwrite = staticmethod(os.pwrite)
+    ftruncate = staticmethod(os.ftruncate)
+    fdatasync = staticmethod(os.fdatasync)
+    fsync = staticmethod(os.fsync)
+    rename = staticmethod(os.rename)
+    unlink = staticmethod(os.unlink)
+    mkdir = staticmethod(os.mkdir)
+    listdir = staticmethod(os.listdir)
+    isdir = staticmethod(os.path.isdir)
+
+    def is_regular(self, descriptor: int) -> bool:
+        """Return whether an open file is a regular file: not a folder, FIFO, socket or device."""
+        return stat.S_ISREG(os.fstat(descriptor).st_mode)
+
+    def unlinked_size(self, descriptor: int) -> int:
+        """Return the size of an open file that has no name any more; 0 if it still has a hard link."""
+        status = os.fstat(descriptor)
+        return 0 if status.st_nlink else status.st_size
+
+    flock = staticmethod(fcntl.flock)
+
+
+SYSTEM_CALLS = SystemCalls()
+
+
+@contextlib.contextmanager
+def disk_errors(action: str, path: Path) -> Iterator[None]:
+    """Turn an OSError into a DiskError that names the action and the file, and says what to do."""
+    try:
+        yield
+    except OSError as error:
+        advice = ADVICE.get(error.errno or 0)
+        raise DiskError(f"cannot {action} {path}: {error.strerror}" + (f"; {advice}" if advice else "")) from error
+
+
+class File:
+    """An open file. All methods raise DiskError."""
+
+    def __init__(self, system: SystemCalls, path: Path, flags: int, action: str) -> None:
+        self._system = system
+        self.path = path
+        with disk_errors(action, path):  # O_NONBLOCK, because opening a FIFO would wait for a writer
+            self._descriptor = system.open(str(path), flags | os.O_CLOEXEC | os.O_NONBLOCK, 0o600)
+        if not flags & os.O_DIRECTORY and not system.is_regular(self._descriptor):
+            self.close()
+            raise DiskError(
+                f"{path} is not a regular file, but a folder, a FIFO, a socket or a device. If it has replaced the"
+                " server's own file, restore that file; do not start the server without it"
+            )
+
+    def write(self, data: bytes, offset: int) -> None:
+        with disk_errors("write to", self.path):
+            written = 0
+            while written < len(data):
+                rest = memoryview(data)[written:] if written else data
+                written += self._system.pwrite(self._descriptor, rest, offset + written)
+
+    def chunks(self) -> Iterator[bytes]:
+        offset = 0
+        while True:
+            with disk_errors("read", self.path):
+                chunk = self._system.pread(self._descriptor, CHUNK_BYTES, offset)
+            if not chunk:
+                return
+            offset += len(chunk)
+            yield chunk
+
+    def truncate(self, size: int) -> None:
+        with disk_errors("truncate", self.path):
+            self._system.ftruncate(self._descriptor, size)
+
+    def shrink_gradually(self) -> None:
+        """Free the space of a removed file in parts, before `close` frees the rest."""
+        with disk_errors("truncate", self.path):
+            sizes = range(self._system.unlinked_size(self._descriptor) - FREED_BYTES, 0, -FREED_BYTES)
+        for size in sizes:
+            self.truncate(size)
+            self.sync()
+
+    def sync_data(self) -> None:
+        with disk_errors("sync", self.path):
+            self._system.fdatasync(self._descriptor)
+
+    def sync(self) -> None:
+        """Make the data and metadata of the file durable (fsync). For its name, use `Files.sync_folder`."""
+        with disk_errors("sync", self.path):
+            self._system.fsync(self._descriptor)
+
+    def lock(self) -> bool:
+        """Lock the file exclusively. Return whether that succeeded."""
+        with disk_errors("lock", self.path):
+            try:
+                self._system.flock(self._descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                return False
+        return True
+
+    def close(self) -> None:
+        descriptor = self._descriptor
+        self._descriptor = -1
+        if descriptor >= 0:
+            with disk_errors("close", self.path):
+                self._system.close(descriptor)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+
+class Files:
+    """Operations on whole files and folders. All methods raise DiskError."""
+
+    def __init__(self, system: SystemCalls = SYSTEM_CALLS) -> None:
+        self.system = system
+
+    def create(self, path: Path) -> File:
+        return self.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC, "create")
+
+    def open(self, path: Path, flags: int = os.O_RDWR, action: str = "open") -> File:
+        """Open a file; `action` names this in errors."""
+        return File(self.system, path, flags, action)
+
+    def read(self, path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
+        """Return the content of a file. Raises DiskError if it is longer than `max_bytes`."""
+        content = bytearray()
+        with self.open(path, os.O_RDONLY, "read") as file:
+            for chunk in file.chunks():
+                content += chunk
+                if len(content) > max_bytes:
+                    raise DiskError(f"{path} is damaged: expected at most {max_bytes} bytes")
+        return bytes(content)
+
+    def replace(self, path: Path, content: bytes) -> None:
+        """Replace the content of a file, durably and atomically."""
+        unfinished = path.with_name(path.name + TEMPORARY_SUFFIX)
+        with self.create(unfinished) as file:
+            file.write(content, 0)
+            file.sync()
+        self.rename(unfinished, path)
+        self.sync_folder(path.parent)
+
+    def read_json(self, path: Path, kind: type[T]) -> T:
+        """Return the value in a small file. Raises DiskError if the file is unreadable or damaged."""
+        line, _, checksum = self.read(path, MAX_JSON_FILE_BYTES).partition(b"\n")
+        try:
+            if checksum != b"%08x\n" % zlib.crc32(line):
+                raise msgspec.DecodeError("the checksum does not match")
+            return msgspec.json.decode(line, type=kind)
+        except msgspec.DecodeError as error:
+            raise DiskError(
+                f"{path} is damaged: {error}. Restore an undamaged copy of this file; do not start the server without"
+                " it"
+            ) from error
+
+    def replace_json(self, path: Path, value: object) -> None:
+        line = msgspec.json.encode(value)
+        self.replace(path, b"%s\n%08x\n" % (line, zlib.crc32(line)))
+
+    def rename(self, old: Path, new: Path) -> None:
+        """Rename a file within its folder; durable after `sync_folder`."""
+        with disk_errors("rename to", new):
+            self.system.rename(str(old), str(new))
+
+    def remove(self, path: Path) -> None:
+        with disk_errors("remove", path):
+            self.system.unlink(str(path))
+
+    def remove_temporary(self, folder: Path) -> None:
+        """Remove the unfinished files in a folder; durable after `sync_folder`."""
+        for name in self.names(folder):
+            if name.endswith(TEMPORARY_SUFFIX):
+                self.remove(folder / name)
+
+    def names(self, folder: Path) -> list[str]:
+        with disk_errors("list", folder):
+            return sorted(self.system.listdir(str(folder)))
+
+    def make_folder(self, path: Path) -> None:
+        """Create a folder and its missing parents; durable after `sync_parents`."""
+        if self.system.isdir(str(path)):
+            return
+        if path.parent != path:
+            self.make_folder(path.parent)
+        with disk_errors("create", path):
+            self.system.mkdir(str(path), 0o700)
+
+    def sync_parents(self, path: Path) -> None:
+        """Make the names of a folder and of all its parents durable.
+
+        Unreadable parents are skipped: this user cannot have created anything in them.
+        """
+        for folder in path.parents:
+            try:
+                self.sync_folder(folder)
+            except DiskError as error:
+                if not isinstance(error.__cause__, PermissionError):
+                    raise
+
+    def sync_folder(self, path: Path) -> None:
+        """Make the names in a folder durable."""
+        with self.open(path, os.O_RDONLY | os.O_DIRECTORY) as folder:
+            folder.sync()

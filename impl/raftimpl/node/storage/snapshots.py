@@ -1,0 +1,184 @@
+"""Snapshots of the state machine. The name of each file contains the last index and the SHA-256 of the content.
+
+A file gets its final name only when it is durable. Every snapshot is verified as a whole before it is read.
+"""
+
+import contextlib
+import hashlib
+import itertools
+import os
+import re
+import threading
+from collections.abc import Callable, Generator, Iterable, Iterator
+from pathlib import Path
+from typing import TypeVar
+
+from raftimpl.core.types import MalformedInputError
+from raftimpl.node.errors import DiskError, MissingSnapshotError
+from raftimpl.node.storage.files import TEMPORARY_SUFFIX, Files
+
+T = TypeVar("T")
+
+NAME = re.compile(rb"[0-3][0-9a-f]{15}-[0-9a-f]{64}")
+"""The index, below 2^62, and the SHA-256, both in hexadecimal."""
+
+MAX_SNAPSHOT_BYTES = 8 << 30
+"""The limit for a snapshot from another server: the largest store that etcd recommends."""
+
+SYNC_BYTES = 8 << 20
+"""A snapshot is fsynced in parts of this size: the fsyncs of the log may have to wait for all of its unwritten data."""
+
+DAMAGED_SNAPSHOT_ADVICE = (
+    "Restore an undamaged copy; other servers with this snapshot have the same file. Do not start the server with an"
+    " empty or older data folder"
+)
+
+
+def snapshot_name(index: int, checksum: str) -> bytes:
+    """Return the name of a snapshot. Names sort by index."""
+    return f"{index:016x}-{checksum}".encode("ascii")
+
+
+def snapshot_index(name: bytes) -> int:
+    """Return the index in the name of a snapshot. Raises MalformedInputError for an invalid name."""
+    if not NAME.fullmatch(name):
+        raise MalformedInputError(f"invalid snapshot name {name[:100]!r}")
+    return int(name[:16], 16)
+
+
+class Snapshots:
+    """The folder of snapshots. All methods are thread-safe and raise DiskError."""
+
+    def __init__(self, files: Files, folder: Path) -> None:
+        self.files = files
+        self.folder = folder
+        self._writer_numbers = itertools.count(1)
+        self._removing = threading.Lock()
+        self._being_read: list[bytes] = []
+        self.names = {name for name in map(str.encode, files.names(folder)) if NAME.fullmatch(name)}
+
+    def path(self, name: bytes) -> Path:
+        return self.folder / name.decode("ascii")
+
+    def new_writer(self) -> "SnapshotWriter":
+        return SnapshotWriter(self, self.folder / f"{next(self._writer_numbers)}{TEMPORARY_SUFFIX}")
+
+    def save(self, index: int, chunks: Iterator[bytes]) -> bytes:
+        """Store a snapshot durably; return its name. Stores nothing if `chunks` raises."""
+        writer = self.new_writer()
+        try:
+            for chunk in chunks:
+                writer.write(chunk)
+            return writer.finish(index)
+        except BaseException:
+            writer.discard()
+            raise
+
+    def read(self, name: bytes) -> Iterator[bytes]:
+        """Return the content of a snapshot in pieces.
+
+        The whole file is verified first, and then read again, so no data of a damaged snapshot is ever used. A snapshot
+        that is removed meanwhile can still be read to its end.
+        """
+        chunks = self._verified(name)
+        next(chunks)
+        return chunks
+
+    def verify(self, name: bytes) -> None:
+        """Raise DiskError if a snapshot of the durable state is missing or damaged."""
+        if name not in self.names:
+            raise DiskError(f"{self.path(name)} is missing, but the log needs it. {DAMAGED_SNAPSHOT_ADVICE}")
+        with contextlib.closing(self._verified(name)) as chunks:
+            next(chunks)
+
+    def _verified(self, name: bytes) -> Generator[bytes, None, None]:
+        """Yield b"" when the snapshot is verified, then its content."""
+        self._being_read.append(name)
+        try:
+            yield from self._verify_and_read(name)
+        finally:
+            self._being_read.remove(name)
+
+    def _verify_and_read(self, name: bytes) -> Iterator[bytes]:
+        if name not in self.names:
+            raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.folder}")
+        with self.files.open(self.path(name), os.O_RDONLY, "read") as file:
+            found = hashlib.sha256()
+            for chunk in file.chunks():
+                found.update(chunk)
+            if snapshot_name(snapshot_index(name), found.hexdigest()) != name:
+                raise DiskError(
+                    f"{self.path(name)} is damaged: the SHA-256 does not match its name. {DAMAGED_SNAPSHOT_ADVICE}"
+                )
+            yield b""
+            yield from file.chunks()
+
+    def remove_before(self, name: bytes) -> None:
+        with self._removing:
+            older = sorted(other for other in self.names.copy() if other[:16] < name[:16])
+            self.names.difference_update(older)
+            for other in older:
+                with self.files.open(self.path(other)) as file:
+                    self.files.remove(file.path)
+                    self.files.sync_folder(self.folder)
+                    if other not in self._being_read:
+                        file.shrink_gradually()
+
+    def keep_only(self, name: bytes) -> None:
+        """Remove all other snapshots and all temporary files. To be called before any `new_writer`."""
+        for other in sorted(self.names - {name}):
+            self.names.discard(other)
+            self.files.remove(self.path(other))
+        self.files.remove_temporary(self.folder)
+        self.files.sync_folder(self.folder)
+
+
+class SnapshotWriter:
+    """Writes a snapshot to a temporary file. Used by one thread at a time. All methods raise DiskError."""
+
+    def __init__(self, snapshots: Snapshots, path: Path) -> None:
+        self._snapshots = snapshots
+        self._file = snapshots.files.create(path)
+        self._sum = hashlib.sha256()
+        self.size = 0
+        """The number of bytes written so far."""
+        self._lock = threading.RLock()
+
+    def write(self, chunk: bytes) -> None:
+        with self._lock:
+            self._file.write(chunk, self.size)
+            self._sum.update(chunk)
+            self.size += len(chunk)
+            if self.size % SYNC_BYTES < len(chunk):
+                self._file.sync_data()
+
+    def finish(self, index: int) -> bytes:
+        """Make the snapshot of the state after the entry at `index` durable; return its name."""
+        with self._lock:
+            name = snapshot_name(index, self._sum.hexdigest())
+            snapshots = self._snapshots
+            self._file.sync()
+            self._file.close()
+            snapshots.files.rename(self._file.path, snapshots.path(name))
+            snapshots.files.sync_folder(snapshots.folder)
+            snapshots.names.add(name)
+            return name
+
+    def load_and_finish(self, name: bytes, load: Callable[[Iterable[bytes]], T]) -> T:
+        """Load the snapshot, make it durable under `name`, and return the result of `load`.
+
+        Raises MalformedInputError, with nothing stored, if the name does not match the content, or if `load` raises it.
+        """
+        with self._lock:
+            found = snapshot_name(snapshot_index(name), self._sum.hexdigest())
+            if found != name:
+                raise MalformedInputError(f"expected snapshot {name!r}, received {found!r} ({self.size} bytes)")
+            loaded = load(self._file.chunks())
+            self.finish(snapshot_index(name))
+            return loaded
+
+    def discard(self) -> None:
+        with self._lock:
+            self._file.close()
+            if self._file.path.name in self._snapshots.files.names(self._snapshots.folder):
+                self._snapshots.files.remove(self._file.path)

@@ -1,0 +1,516 @@
+"""The write-ahead log: the core's records, in segment files of limited size.
+
+A record has the length of its payload (4 bytes, little-endian), its kind (1 byte), a checksum (4 bytes) and the
+payload, in MessagePack. The checksum is a CRC-32 of length, kind and payload, initialized with the checksum of the
+previous record. So it also detects a record in the wrong place. The header of a segment is not chained, so that it can
+be read alone.
+
+Each batch of records is written and fsynced at once, and only when the previous one is durable. The kind marks the
+first record of each batch. So everything before a valid first record of a batch was fsynced. After each batch, the end
+of the log is written to the file `synced`, without an fsync. So that file survives a crash of the process; after a
+power failure it may be older than the log, never newer.
+"""
+
+import enum
+import itertools
+import math
+import struct
+import zlib
+from pathlib import Path
+from typing import Annotated, NamedTuple
+
+import msgspec
+
+from raftimpl.codec import ENCODER
+from raftimpl.core.raft import persisted
+from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Log, Persist, Snapshot, Value
+from raftimpl.node.errors import DiskError
+from raftimpl.node.storage.files import File, Files
+
+FORMAT = 1
+"""The version of this format. Folders with another version are refused."""
+
+SEGMENT_SUFFIX = ".wal"
+
+MAX_ENTRIES = 1 << 27
+"""Entries in a log. All are in memory, so no valid log has more."""
+
+MISSING_ENTRY = Entry(0)
+"""Stands for an entry in a removed segment. A snapshot must cover it."""
+
+LOST_STATE_ADVICE = (
+    "This data was fsynced, so other servers may rely on votes and entries that are now lost. The cluster works without"
+    " this server while a majority runs. Do not restart this server with a truncated, empty or older data folder:"
+    " acknowledged writes could be lost. Restore an undamaged copy of exactly this file if there is one; otherwise"
+    " leave this server off"
+)
+"""What to do with a server that has lost a part of its durable state; this follows from Raft."""
+
+UNKNOWN_SEGMENT_ADVICE = (
+    "If it was copied there by mistake, move it out of the folder. Otherwise it may contain fsynced data, because a"
+    " power failure can reset the recorded position: restore an undamaged copy of exactly this file, or leave this"
+    " server off"
+)
+"""What to do with an invalid segment after the synced position. No crash leaves such a segment."""
+
+# Records
+
+
+class RecordKind(enum.IntEnum):
+    """The kind of a record: the header of a segment, the first Persist of a batch, or another one of the same batch."""
+
+    SEGMENT_HEADER = 1
+    FIRST = 2
+    NEXT = 3
+
+
+LENGTH_AND_KIND = struct.Struct("<IB")
+CHECKSUM = struct.Struct("<I")
+RECORD_HEADER_BYTES = LENGTH_AND_KIND.size + CHECKSUM.size
+"""The size of a record without its payload."""
+
+
+class LogRecord(NamedTuple):
+    """A record, and the offset and the checksum for the next one. `fault` is the reason if it is invalid, else "".
+
+    `end` is then the offset of the next record only if the length is correct.
+    """
+
+    end: int
+    checksum: int
+    kind: int = 0
+    payload: memoryview = memoryview(b"")
+    fault: str = ""
+
+
+def encode_record(kind: RecordKind, payload: bytes, previous: int) -> tuple[bytes, int]:
+    """Return a record and its checksum. `previous` is the checksum of the previous record."""
+    begin = LENGTH_AND_KIND.pack(len(payload), kind)
+    checksum = zlib.crc32(payload, zlib.crc32(begin, previous))
+    return b"".join((begin, CHECKSUM.pack(checksum), payload)), checksum
+
+
+def record_at(data: memoryview, offset: int, previous: int) -> LogRecord:
+    """Return the record at an offset. `previous` is the checksum of the previous record."""
+    start = offset + RECORD_HEADER_BYTES
+    if start <= len(data):
+        begin = data[offset : offset + LENGTH_AND_KIND.size]
+        length, kind = LENGTH_AND_KIND.unpack(begin)
+        (checksum,) = CHECKSUM.unpack_from(data, offset + LENGTH_AND_KIND.size)
+        payload = data[start : start + length]
+        if len(payload) == length:
+            is_valid = zlib.crc32(payload, zlib.crc32(begin, previous)) == checksum
+            return LogRecord(start + length, checksum, kind, payload, "" if is_valid else "the checksum does not match")
+    return LogRecord(len(data), 0, fault="the record is incomplete")
+
+
+def has_later_batch(data: memoryview, found: LogRecord) -> bool:
+    """Return whether the first record of a later batch follows an invalid record."""
+    while found.end < len(data):
+        found = record_at(data, found.end, found.checksum)
+        if found.kind == RecordKind.FIRST and not found.fault:
+            return True
+    return False
+
+
+class Position(NamedTuple):
+    """A position between two records.
+
+    `record` and `checksum` are those of the previous record, `offset` is in bytes.
+    """
+
+    record: int
+    segment: int
+    offset: int
+    checksum: int
+
+
+POSITION = struct.Struct("<QQQI")
+
+
+def encode_position(position: Position) -> bytes:
+    """Return the content of the file `synced`. It fits into a sector, so disks write it atomically."""
+    packed = POSITION.pack(*position)
+    return packed + CHECKSUM.pack(zlib.crc32(packed))
+
+
+def decode_position(encoded: bytes) -> Position | None:
+    """Return the position; None if it is damaged."""
+    packed = encoded[: POSITION.size]
+    checksum = encoded[POSITION.size :]
+    if len(packed) != POSITION.size or checksum != CHECKSUM.pack(zlib.crc32(packed)):
+        return None
+    return Position(*POSITION.unpack(packed))
+
+
+# Content
+
+
+class Identity(Value, frozen=True):
+    """The cluster and the server to which a log belongs."""
+
+    cluster: int
+    member: int
+
+
+class HardState(Value, frozen=True):
+    """The durable state without the entries."""
+
+    current_term: int = 0
+    voted_for: int | None = None
+    snapshot: Snapshot = Snapshot()
+    last_index: int = 0
+
+    def after(self, write: Persist) -> "HardState":
+        """Return the state after a write. Raises InvariantViolationError if the write does not follow the log."""
+        snapshot = write.snapshot or self.snapshot
+        covered = snapshot.last_included_index
+        if covered < self.snapshot.last_included_index:
+            raise InvariantViolationError(
+                f"a snapshot up to index {covered} must not replace one up to {self.snapshot.last_included_index}"
+            )
+        if not covered < write.first_index <= max(self.last_index, covered) + 1:
+            raise InvariantViolationError(
+                f"entries from index {write.first_index} do not follow a log from {covered + 1} to {self.last_index}"
+            )
+        last_index = write.first_index - 1 + len(write.entries)
+        return HardState(write.current_term, write.voted_for, snapshot, last_index)
+
+
+EMPTY_STATE = HardState()
+
+
+class SegmentHeader(Value, frozen=True):
+    """The first record of a segment. It contains the state at its beginning, because earlier segments may be removed.
+
+    `first_record` is the number of the next record, `previous_checksum` the checksum to which that one is chained.
+    """
+
+    format: int
+    identity: Identity
+    segment: int
+    first_record: int
+    previous_checksum: Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
+    hard: HardState
+
+    def encoded(self) -> bytes:
+        record, _ = encode_record(RecordKind.SEGMENT_HEADER, ENCODER.encode(self), previous=0)
+        return record
+
+
+PERSIST_DECODER: msgspec.msgpack.Decoder[Persist] = msgspec.msgpack.Decoder(Persist)
+SEGMENT_HEADER_DECODER: msgspec.msgpack.Decoder[SegmentHeader] = msgspec.msgpack.Decoder(SegmentHeader)
+
+
+class Replay:
+    """Applies the writes of a log, in order, to a durable state."""
+
+    def __init__(self, hard: HardState) -> None:
+        missing = (MISSING_ENTRY,) * (hard.last_index - hard.snapshot.last_included_index)
+        self.hard = hard
+        self._state = DurableState(hard.current_term, hard.voted_for, Log(missing, hard.snapshot))
+        self._entries: list[Entry] = []
+
+    def apply(self, write: Persist) -> None:
+        """Apply the next write. Raises InvariantViolationError if it does not follow the log.
+
+        Appended entries are collected first, because appending them one by one would take quadratic time.
+        """
+        after = self.hard.after(write)
+        if write.snapshot is None and write.first_index == self.hard.last_index + 1:
+            self._entries += write.entries
+        else:
+            self._state = persisted(self.state(), write)
+        self.hard = after
+
+    def state(self) -> DurableState:
+        hard = self.hard
+        entries = tuple(self._entries)
+        self._entries.clear()
+        write = Persist(hard.current_term, hard.voted_for, self._state.log.last_index + 1, entries)
+        self._state = persisted(self._state, write)
+        return self._state
+
+
+# Reading
+
+
+class Segment(NamedTuple):
+    """A segment, and the last index of the log at its beginning."""
+
+    number: int
+    path: Path
+    last_index: int
+
+
+def segment_path(folder: Path, number: int) -> Path:
+    return folder / f"{number:04}{SEGMENT_SUFFIX}"
+
+
+def damaged(path: Path, offset: int, reason: str) -> DiskError:
+    return DiskError(f"{path} is damaged at offset {offset}: {reason}. {LOST_STATE_ADVICE}")
+
+
+class RecoveredLog:
+    """The content of a log, from all its segments. Raises DiskError if any fsynced data is missing or damaged.
+
+    Fsynced is everything before the synced position, before a later segment, and before a later batch. An invalid
+    record there is an error. An invalid record after that is an incomplete write that was never acknowledged.
+    """
+
+    def __init__(self, files: Files, folder: Path, identity: Identity, synced: Position) -> None:
+        self._files = files
+        self._identity = identity
+        self._synced = synced
+        self.segments: list[Segment] = []
+        self.end = Position(0, 0, 0, 0)
+        self.truncated_bytes = 0
+        """The size of the incomplete write after the end."""
+        numbers = self._segment_numbers(folder)
+        if synced.segment > numbers[-1]:
+            raise damaged(segment_path(folder, synced.segment), 0, "the segment is missing")
+        if synced.segment < numbers[0]:
+            raise self._wrong_position(segment_path(folder, numbers[0]))
+        self._replay = Replay(HardState())
+        for number in numbers:
+            data = self._read_segment(number, segment_path(folder, number), is_last=number == numbers[-1])
+        self.hard = self._replay.hard
+        self.durable = self._replay.state()
+        if any(entry is MISSING_ENTRY for entry in self.durable.log.entries):
+            missing = segment_path(folder, numbers[0] - 1)
+            raise damaged(missing, 0, "the segment is missing, and no snapshot covers its entries")
+        begin = synced.offset if synced.segment == numbers[-1] else self._segment_begin
+        self.unsynced = bytes(data[begin : self.end.offset])
+        """The bytes of the last segment between the synced position and the end."""
+
+    def _segment_numbers(self, folder: Path) -> list[int]:
+        """Return the sorted numbers of the segments in a folder. Raises DiskError if one is missing."""
+        names = self._files.names(folder)
+        stems = [name.removesuffix(SEGMENT_SUFFIX) for name in names if name.endswith(SEGMENT_SUFFIX)]
+        for stem in stems:
+            if not (stem.isdecimal() and f"{int(stem):04}" == stem):
+                raise DiskError(f"{folder / stem}{SEGMENT_SUFFIX} is not a log segment: move it out of this folder")
+        numbers = sorted(map(int, stems))
+        if not numbers:
+            raise damaged(segment_path(folder, 1), 0, "the segment is missing")
+        for number, following in itertools.pairwise(numbers):
+            if following != number + 1:
+                raise damaged(segment_path(folder, number + 1), 0, "the segment is missing")
+        return numbers
+
+    def _read_segment(self, number: int, path: Path, is_last: bool) -> memoryview:
+        """Apply the writes in a segment; return its content."""
+        data = memoryview(self._files.read(path))
+        self._read_header(data, number, path)
+        synced = self._synced
+        has_synced_position = number != synced.segment or self.end == synced
+        while self.end.offset < len(data):
+            offset = self.end.offset
+            found = record_at(data, offset, self.end.checksum)
+            if found.fault:
+                is_synced = number == synced.segment and offset < synced.offset
+                if is_synced or not is_last or has_later_batch(data, found):
+                    raise damaged(path, offset, found.fault)
+                self.truncated_bytes = len(data) - offset
+                break
+            try:
+                if found.kind not in (RecordKind.FIRST, RecordKind.NEXT):
+                    raise InvariantViolationError(f"unexpected kind {found.kind}")
+                self._replay.apply(PERSIST_DECODER.decode(found.payload))
+            except (msgspec.DecodeError, InvariantViolationError) as error:
+                raise damaged(path, offset, f"invalid record: {error}") from error
+            self.end = Position(self.end.record + 1, number, found.end, found.checksum)
+            has_synced_position = has_synced_position or self.end == synced
+        if number == synced.segment and self.end.offset < synced.offset:
+            raise damaged(path, self.end.offset, f"the file ends there, but was fsynced up to {synced.offset}")
+        if not has_synced_position:
+            raise self._wrong_position(path)
+        return data
+
+    def _read_header(self, data: memoryview, number: int, path: Path) -> None:
+        """Read the header of a segment, and check that the segment follows the previous one."""
+        found = record_at(data, 0, 0)
+        if found.fault or found.kind != RecordKind.SEGMENT_HEADER:
+            raise self._invalid_header(number, path, found.fault or "the segment has no header")
+        try:
+            header = SEGMENT_HEADER_DECODER.decode(found.payload)
+        except msgspec.DecodeError as error:
+            raise self._invalid_header(number, path, f"invalid segment header: {error}") from error
+        if header.format != FORMAT:
+            raise DiskError(f"{path} has format {header.format}; this version reads format {FORMAT}")
+        if not self.segments:
+            if not 0 <= header.hard.last_index - header.hard.snapshot.last_included_index <= MAX_ENTRIES:
+                raise self._invalid_header(number, path, f"inconsistent segment header: {header.hard}")
+            self._replay = Replay(header.hard)
+            self.end = Position(header.first_record - 1, 0, 0, header.previous_checksum)
+        record = self.end.record
+        checksum = self.end.checksum
+        expected = SegmentHeader(FORMAT, self._identity, number, record + 1, checksum, self._replay.hard)
+        if header != expected:
+            differences = ", ".join(
+                f"{field} is {getattr(header, field)}, expected {getattr(expected, field)}"
+                for field in SegmentHeader.__struct_fields__
+                if getattr(header, field) != getattr(expected, field)
+            )
+            raise self._invalid_header(number, path, f"unexpected segment header: {differences}")
+        self.segments.append(Segment(number, path, header.hard.last_index))
+        self._segment_begin = found.end
+        self.end = Position(record, number, found.end, checksum)
+
+    def _invalid_header(self, number: int, path: Path, reason: str) -> DiskError:
+        """Return the error for an invalid segment header. The advice depends on whether the segment was fsynced."""
+        if number <= self._synced.segment:
+            return damaged(path, 0, reason)
+        return DiskError(
+            f"{path} is damaged at offset 0, or does not belong there: {reason}. Fsynced data is recorded only up to"
+            f" segment {self._synced.segment}. {UNKNOWN_SEGMENT_ADVICE}"
+        )
+
+    def _wrong_position(self, path: Path) -> DiskError:
+        return DiskError(
+            f"the file `synced` (record {self._synced.record}, segment {self._synced.segment}, offset"
+            f" {self._synced.offset}) does not match {path}: one of them is an old copy. {LOST_STATE_ADVICE}"
+        )
+
+
+# Writing
+
+
+class RecordBatch(NamedTuple):
+    """Records to write together, and the durable state after them."""
+
+    records: tuple[bytes, ...]
+    record: int
+    checksum: int
+    hard: HardState
+
+
+def create_log(files: Files, folder: Path, synced: Path, identity: Identity, hard: HardState = EMPTY_STATE) -> None:
+    """Create a log without records, durably. Replaces an unfinished one. `hard` is the state at its beginning."""
+    header = SegmentHeader(FORMAT, identity, 1, 1, 0, hard).encoded()
+    files.replace(segment_path(folder, 1), header)
+    files.replace(synced, encode_position(Position(0, 1, len(header), 0)))
+
+
+class WriteAheadLog:
+    """An open log. One thread may call `append` and `take_batch`, another one `write` and `discard`.
+
+    All methods raise DiskError. After that, the log must not be used, because it is unknown which writes are durable.
+    """
+
+    segment_bytes = 16 << 20
+    """A new segment is started when the last one has this size."""
+
+    def __init__(self, files: Files, folder: Path, synced: Path, identity: Identity) -> None:
+        """Read the log. Nothing is changed before `repair`."""
+        self._files = files
+        self._folder = folder
+        self._identity = identity
+        self._synced_path = synced
+        if synced.name not in files.names(synced.parent):
+            raise damaged(synced, 0, "the file is missing")
+        position = decode_position(files.read(synced))
+        if position is None:
+            raise damaged(synced, 0, "the checksum does not match")
+        self.recovered = RecoveredLog(files, folder, identity, position)
+        """The content of the log when it was opened."""
+        self._segments = list(self.recovered.segments)
+        self._end = self.recovered.end
+        self.hard = self.recovered.hard
+        """The durable state, for other threads."""
+        self._appended = RecordBatch((), self._end.record, self._end.checksum, self.hard)
+        self._waiting: list[bytes] = []
+        self._open_files: list[File] = []
+
+    def repair(self) -> str:
+        """Truncate an incomplete write, and prepare the log for writing. Return a description of the repair, or "".
+
+        Records after the synced position are written again: if an earlier fsync failed, they may exist only in the page
+        cache.
+        """
+        found = self.recovered
+        path = self._segments[-1].path
+        self._segment = self._open(path)
+        self._synced_file = self._open(self._synced_path)
+        if found.truncated_bytes:
+            self._segment.truncate(found.end.offset)
+        self._segment.write(found.unsynced, found.end.offset - len(found.unsynced))
+        self._segment.sync()
+        self._files.remove_temporary(self._folder)
+        self._files.sync_folder(self._folder)
+        self._synced_file.write(encode_position(found.end), 0)
+        if not found.truncated_bytes:
+            return ""
+        return f"removed {found.truncated_bytes} bytes at offset {found.end.offset} of {path}: an incomplete write"
+
+    def _open(self, path: Path) -> File:
+        self._open_files.append(self._files.open(path))
+        return self._open_files[-1]
+
+    @property
+    def records(self) -> int:
+        return self._appended.record
+
+    def append(self, write: Persist) -> int:
+        """Add a record to the next batch; return its number.
+
+        Raises InvariantViolationError if it does not follow the log.
+        """
+        last = self._appended
+        hard = last.hard.after(write)
+        kind = RecordKind.NEXT if self._waiting else RecordKind.FIRST
+        encoded, checksum = encode_record(kind, ENCODER.encode(write), last.checksum)
+        self._waiting.append(encoded)
+        self._appended = RecordBatch((), last.record + 1, checksum, hard)
+        return self._appended.record
+
+    def take_batch(self) -> RecordBatch:
+        batch = self._appended._replace(records=tuple(self._waiting))
+        self._waiting.clear()
+        return batch
+
+    def write(self, batch: RecordBatch) -> None:
+        if not batch.records:
+            return
+        if self._end.offset >= self.segment_bytes:
+            self._begin_segment()
+        data = b"".join(batch.records)
+        self._segment.write(data, self._end.offset)
+        self._segment.sync_data()
+        self._end = Position(batch.record, self._end.segment, self._end.offset + len(data), batch.checksum)
+        self._synced_file.write(encode_position(self._end), 0)
+        self.hard = batch.hard
+
+    def _begin_segment(self) -> None:
+        """Start a new segment. All earlier ones are durable."""
+        end = self._end
+        number = end.segment + 1
+        path = segment_path(self._folder, number)
+        header = SegmentHeader(FORMAT, self._identity, number, end.record + 1, end.checksum, self.hard).encoded()
+        self._files.replace(path, header)
+        self._open_files.remove(self._segment)
+        self._segment.close()
+        self._segment = self._open(path)
+        self._segments.append(Segment(number, path, self.hard.last_index))
+        self._end = Position(end.record, number, len(header), end.checksum)
+
+    @property
+    def has_obsolete_segment(self) -> bool:
+        """Whether the snapshot covers the oldest segment. The header of the second one says where that ends."""
+        return any(second.last_index <= self.hard.snapshot.last_included_index for second in self._segments[1:2])
+
+    def discard(self, max_bytes: float = math.inf) -> None:
+        """Remove the oldest segments whose entries are all in the durable snapshot. The last segment always stays.
+
+        The file `synced` is fsynced first, because its position must not be in a removed segment.
+        """
+        if self.has_obsolete_segment:
+            self._synced_file.sync()
+        while self.has_obsolete_segment and max_bytes > 0:
+            max_bytes -= self.segment_bytes
+            self._files.remove(self._segments.pop(0).path)
+            self._files.sync_folder(self._folder)
+
+    def close(self) -> None:
+        while self._open_files:
+            self._open_files.pop().close()

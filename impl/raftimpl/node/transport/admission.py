@@ -1,0 +1,111 @@
+"""The decisions of a server about other servers that connect to it, as pure functions.
+
+Raft needs messages between servers that disagree about the members (thesis 4.1): a server that has missed a change
+must vote for, and follow, a server that it has never heard of. So a member is refused only for facts that stay true: it
+belongs to another cluster, its removal is committed, or it has lost its data folder (see
+`raftimpl.node.storage.data_dir`).
+
+All functions raise PeerError, with the reason, for a refusal. `own` is the identity of this server.
+"""
+
+from collections.abc import Collection
+
+from msgspec.structs import replace
+
+from raftimpl.core.checks import MAX_SERVER_ID
+from raftimpl.node.membership import Roster
+from raftimpl.node.records import Member
+from raftimpl.node.storage.data_dir import Members
+from raftimpl.node.transport.protocol import DistrustedError, Handshake, PeerError, RemovedPeerError
+
+HOW_TO_ADD = "with `etcdctl member add` or `Node.add_member`"
+
+MAX_ANNOUNCED_URLS = 4
+"""URLs in a handshake that this server tries. It connects to each of them."""
+
+
+def name_of(member: Member) -> str:
+    return member.name or f"member {member.id:x}"
+
+
+def sender_name(handshake: Handshake, roster: Roster) -> str:
+    known = roster.contacts().get(handshake.sender)
+    return name_of(known) if known else f"server {handshake.sender}"
+
+
+def require_same_cluster(handshake: Handshake, own: Members, roster: Roster) -> None:
+    """Require a handshake for this server, from another server of its cluster that was not removed."""
+    sender = sender_name(handshake, roster)
+    if handshake.cluster_id != own.cluster_id:
+        raise PeerError(
+            f"this server belongs to cluster {own.cluster_id:x}, not {handshake.cluster_id:x}: all servers need the"
+            " same --initial-cluster-token, and must be restored from the same backup or all be new"
+        )
+    if handshake.generation > own.generation:
+        raise PeerError(f"{own.me.name} belongs to the cluster before --force-new-cluster")
+    if handshake.generation < own.generation or handshake.sender in roster.configuration.removed:
+        raise RemovedPeerError(f"server {handshake.sender} was removed from the cluster")
+    if handshake.to != own.number:
+        raise PeerError(f"this is {own.me.name}, but {sender} wanted to connect to server {handshake.to}")
+    if handshake.sender == own.number or not 0 <= handshake.sender <= MAX_SERVER_ID:
+        raise PeerError(f"invalid sender {handshake.sender}: expected the number of another server")
+
+
+def expected_sender(handshake: Handshake, known: Member | None, is_leaderless: bool) -> Member:
+    """Return the sender of a handshake, with the URLs at which it may confirm the connection, the known ones first.
+
+    A server with a leader trusts its own knowledge: the leader will tell it all changes. Without a leader, the sender
+    may be the only one that can, so the server also tries the URLs that the sender announces. This is the exception,
+    because any machine can announce such URLs, unless peers need certificates.
+    """
+    announced = handshake.member
+    if announced is None or not is_leaderless:
+        if known is None:
+            raise PeerError(f"server {handshake.sender} is not known as a member yet")
+        return known
+    urls = (*(known.peer_urls if known else ()), *announced.peer_urls[:MAX_ANNOUNCED_URLS])
+    return replace(known or announced, number=handshake.sender, peer_urls=tuple(dict.fromkeys(urls)))
+
+
+# Servers with an empty data folder. `seen` are the servers that have connected to this one, or written to the log.
+
+
+def admit_joiner(urls: tuple[str, ...], own: Members, roster: Roster, seen: Collection[int]) -> Members:
+    """Return the identity of the new member with these peer URLs.
+
+    The roster must be up to date: an old one may have a removed member at the same URLs.
+    """
+    for member in roster.members.values():
+        if set(member.peer_urls) == set(urls):
+            if has_started(member, own, seen):
+                raise lost_folder(member)
+            return replace(own, number=member.number, servers=roster.listed())
+    raise DistrustedError(f"no member has the peer URLs {','.join(urls)}: add it first, {HOW_TO_ADD}")
+
+
+def require_new_founder(founder: Member, cluster_id: int, own: Members, roster: Roster, seen: Collection[int]) -> None:
+    """Require that a server which is about to found a cluster was never a running member of this one.
+
+    A majority of such servers would form a second, empty cluster. They are also recognized by their URLs: after a
+    restore or a change of members, their options give them other ids.
+    """
+    is_same_cluster = cluster_id == own.cluster_id
+    if is_same_cluster and founder.number in roster.configuration.removed:
+        raise lost_folder(founder)
+    for member in roster.members.values():
+        has_same_id = is_same_cluster and member.id == founder.id
+        if (has_same_id or set(member.peer_urls) & set(founder.peer_urls)) and has_started(member, own, seen):
+            raise lost_folder(member)
+
+
+def has_started(member: Member, own: Members, seen: Collection[int]) -> bool:
+    """Founders have their names from the beginning; the other members publish theirs when they start."""
+    return member.number in seen or (member.number >= own.founders and bool(member.name))
+
+
+def lost_folder(member: Member) -> PeerError:
+    return DistrustedError(
+        f"{name_of(member)} has already been bootstrapped, so it must not start with an empty data folder: restore its"
+        " folder, or replace it (`etcdctl member remove`, `etcdctl member add`, --initial-cluster-state existing). If a"
+        " majority is lost, first restart a surviving server with --force-new-cluster"
+    )

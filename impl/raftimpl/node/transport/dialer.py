@@ -1,0 +1,269 @@
+"""The connections from this server to the others."""
+
+import asyncio
+import socket
+import ssl
+from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
+from random import Random, SystemRandom
+from typing import Any
+
+from msgspec.structs import replace
+
+from raftimpl.codec import ENCODER
+from raftimpl.core.flow import WINDOW
+from raftimpl.core.raft import MAX_APPEND_BYTES
+from raftimpl.core.types import Message
+from raftimpl.logs import logger
+from raftimpl.node.configuration import parse_url
+from raftimpl.node.errors import ConfigurationError, DiskError
+from raftimpl.node.membership import Roster
+from raftimpl.node.records import Member
+from raftimpl.node.storage.data_dir import Members
+from raftimpl.node.transport import protocol
+from raftimpl.node.transport.admission import name_of
+
+MAX_RETRY_DELAY_S = 1.0
+MIN_RETRY_DELAY_S = 0.05
+
+NO_EPOCHS = (0,)
+"""For questions. Their receiver may be any machine, which could impersonate this server with its epochs."""
+
+MAX_GUESTS = 16
+"""Beyond it, the oldest one is forgotten."""
+
+REPEATED_LOG_INTERVAL_S = 60.0
+"""An unchanged connection error is logged again after this time."""
+
+MAX_BUFFERED_BYTES = 2 * WINDOW * MAX_APPEND_BYTES
+"""Bytes waiting to be sent to one server. Beyond it, messages are dropped; flow control keeps entries below it."""
+
+SOCKET_OPTIONS = (
+    (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
+    (socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 2),
+    (socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1),
+    (socket.IPPROTO_TCP, socket.TCP_KEEPCNT, 3),
+    (socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 5_000),
+)
+"""Detect a broken network within seconds; the defaults of TCP take minutes."""
+
+
+def detect_broken_network(writer: asyncio.StreamWriter) -> None:
+    """Close the connection soon after the network between its ends is broken."""
+    connection: socket.socket = writer.get_extra_info("socket")
+    for option in SOCKET_OPTIONS:
+        connection.setsockopt(*option)
+
+
+class Dialer:
+    """Connects the server with the identity `own` to the contacts in its roster, and to guests.
+
+    A guest is a server that was admitted at a URL which the roster lacks (see `raftimpl.node.transport.admission`).
+
+    `client_urls` are this server's URLs for clients. `publish_epochs` returns the epochs of its data folder.
+    `distrusted` is called with `distrusted_by`: the servers that do not trust this data folder, and their reasons.
+    """
+
+    def __init__(
+        self,
+        own: Members,
+        publish_epochs: Callable[[], Awaitable[tuple[int, ...]]],
+        client_urls: tuple[str, ...],
+        tls: ssl.SSLContext | None = None,
+        random: Random | None = None,
+    ) -> None:
+        self.own = own
+        self.peers: dict[int, Member] = {}
+        """The other servers by number, each with its valid URLs. The first one is tried next."""
+        self.names: dict[int, str] = {}
+        """The names of all known servers by number, removed ones included."""
+        self._me = own.me
+        self._contacts: dict[int, Member] = {}
+        self._publish_epochs = publish_epochs
+        self._client_urls = client_urls
+        self._tls = tls
+        self._random = random or SystemRandom()
+        self._dialing: dict[int, int] = {}  # token -> the server to connect to
+        self.distrusted_by: dict[int, str] = {}
+        self.distrusted: Callable[[Mapping[int, str]], None] = lambda _: None
+        self.removed: Callable[[], None] = lambda: None
+        self.fail: Callable[[Exception], None] = lambda _: None
+        """Stops this server after an error of its data folder."""
+
+    def set_roster(self, roster: Roster) -> None:
+        """Use the contacts in a roster. A guest keeps its URL until the roster has news about it."""
+        contacts = roster.contacts()
+        listed = contacts.pop(self.own.number, self.own.me)
+        self._me = replace(self.own.me, peer_urls=(*self.own.me.peer_urls[:1], *listed.peer_urls))
+        for number in (self._contacts.keys() - contacts.keys()) | roster.configuration.removed:
+            self.peers.pop(number, None)
+        for number, member in contacts.items():
+            if member != self._contacts.get(number):
+                self._set_peer(member)
+        self._contacts = contacts
+
+    def _set_peer(self, member: Member) -> None:
+        self.names[member.number] = name_of(member)
+        self.peers[member.number] = replace(member, peer_urls=valid_urls(member))
+
+    def _handshake(self, to: int, epochs: tuple[int, ...], **fields: Any) -> protocol.Handshake:
+        own = self.own
+        return protocol.Handshake(
+            protocol.VERSION, own.cluster_id, own.number, to, epochs, generation=own.generation, **fields
+        )
+
+    async def dial(self, to: int, **purpose: Any) -> tuple[asyncio.StreamReader, asyncio.StreamWriter]:
+        """Connect to a server, for a purpose in `Handshake`.
+
+        Raises the errors in NO_CONNECTION; PeerError if the server refuses.
+        """
+        peer = self.peers.get(to)
+        if peer is None or not peer.peer_urls:
+            raise protocol.PeerError(f"server {to} has no known address")
+        try:
+            epochs = await self._publish_epochs()
+        except DiskError as error:
+            self.fail(error)
+            raise
+        token = self._random.getrandbits(63)
+        handshake = self._handshake(to, epochs, client_urls=self._client_urls, token=token, member=self._me, **purpose)
+        url, *other_urls = peer.peer_urls
+        self._dialing[token] = to
+        try:
+            async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
+                reader, writer, answer = await shake_hands(url, handshake, self._tls)
+            if answer.refusal:
+                writer.close()
+            self._require_accepted(handshake, answer)
+        except protocol.NO_CONNECTION:
+            if self.peers.get(to) is peer:
+                self.peers[to] = replace(peer, peer_urls=(*other_urls, url))
+            raise
+        finally:
+            del self._dialing[token]
+        return reader, writer
+
+    def _require_accepted(self, handshake: protocol.Handshake, answer: protocol.HandshakeAnswer) -> None:
+        if handshake.question is None:  # otherwise, the folder is not checked
+            self.distrusted_by.pop(handshake.to, None)
+        if answer.is_removed:
+            self.removed()
+        elif answer.is_distrusted:
+            self.distrusted_by[handshake.to] = answer.refusal
+            self.distrusted(self.distrusted_by)
+        if answer.refusal:
+            raise protocol.PeerError(answer.refusal)
+
+    async def confirm(self, sender: Member, token: int) -> str:
+        """Return the first URL of a server at which it confirms that it is opening the connection with this token.
+
+        All are asked at once, because an old URL may not answer in time. Raises PeerError if none confirms.
+        """
+        question = self._handshake(sender.number, NO_EPOCHS, token_to_confirm=token)
+        timeout_s = protocol.CONFIRMATION_TIMEOUT_S
+        answers = {url: asyncio.create_task(ask(url, question, self._tls, timeout_s)) for url in sender.peer_urls}
+        reasons = []
+        try:
+            for url, answer in answers.items():
+                refusal = (await answer).refusal
+                if not refusal:
+                    return url
+                reasons.append(f"{name_of(sender)} at {url} does not confirm this connection: {refusal}")
+        finally:
+            for answer in answers.values():
+                answer.cancel()
+        raise protocol.PeerError("; ".join(reasons))
+
+    def found_at(self, sender: Member, url: str) -> None:
+        """Connect to an admitted server at the URL where it has confirmed its connection."""
+        known = self._contacts.get(sender.number)
+        self._set_peer(replace(known or sender, peer_urls=(url, *(known.peer_urls if known else ()))))
+        unknown = [number for number in self.peers if number not in self._contacts]
+        for number in unknown[:-MAX_GUESTS]:
+            del self.peers[number]
+
+    def require_dialing(self, to: int, token: int) -> None:
+        """Raise PeerError unless this server is opening a connection to server `to` with this token."""
+        if self._dialing.get(token) != to:
+            raise protocol.PeerError(f"{self.own.me.name} has not opened this connection")
+
+
+def valid_urls(member: Member) -> tuple[str, ...]:
+    """Return the valid peer URLs of a member. Others are ignored, because a faulty server can add them."""
+    valid = []
+    for text in dict.fromkeys(member.peer_urls):
+        with suppress(ConfigurationError):
+            parse_url("URL", text)
+            valid.append(text)
+    return tuple(valid)
+
+
+async def shake_hands(
+    url: str, handshake: protocol.Handshake, tls: ssl.SSLContext | None
+) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, protocol.HandshakeAnswer]:
+    """Connect to a server, and return the connection with the answer. Raises the errors in NO_CONNECTION."""
+    address = parse_url("URL", url)
+    reader, writer = await asyncio.open_connection(address.host, address.port, ssl=tls)
+    try:
+        detect_broken_network(writer)
+        protocol.write_frame(writer, ENCODER.encode(handshake))
+        encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+        return reader, writer, protocol.decode_answer(encoded)
+    except BaseException:
+        writer.close()
+        raise
+
+
+async def ask(
+    url: str, question: protocol.Handshake, tls: ssl.SSLContext | None, timeout_s: float = protocol.HANDSHAKE_TIMEOUT_S
+) -> protocol.HandshakeAnswer:
+    """Return the answer to a handshake, and close the connection. Errors of the network are refusals."""
+    try:
+        async with asyncio.timeout(timeout_s):
+            _, writer, answer = await shake_hands(url, question, tls)
+    except protocol.NO_CONNECTION as error:
+        return protocol.HandshakeAnswer(str(error) or "no answer in time")
+    writer.close()
+    return answer
+
+
+class Link:
+    """A connection for messages to one server. It is opened again whenever it ends."""
+
+    def __init__(self, dialer: Dialer, peer: int) -> None:
+        self._dialer = dialer
+        self._peer = peer
+        self._writer: asyncio.StreamWriter | None = None
+        self.task = asyncio.get_running_loop().create_task(self._keep_connected())
+
+    def send(self, clock: int, message: Message) -> None:
+        """Send a message, or drop it if there is no connection or the buffer is full."""
+        writer = self._writer
+        if writer is not None and writer.transport.get_write_buffer_size() < MAX_BUFFERED_BYTES:
+            protocol.write_frame(writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))
+
+    async def _keep_connected(self) -> None:
+        now = asyncio.get_running_loop().time
+        delay = MIN_RETRY_DELAY_S
+        last_error = ""
+        next_log = 0.0
+        while member := self._dialer.peers.get(self._peer):
+            peer = name_of(member)
+            try:
+                reader, self._writer = await self._dialer.dial(self._peer)
+                logger.info("connected to a server", peer=peer)
+                delay = MIN_RETRY_DELAY_S
+                last_error = ""
+                await reader.read(1)  # returns when the connection ends
+            except protocol.NO_CONNECTION as failure:
+                error = str(failure) or type(failure).__name__
+                if error != last_error or now() >= next_log:
+                    last_error = error
+                    next_log = now() + REPEATED_LOG_INTERVAL_S
+                    logger.warning("cannot connect to a server", peer=peer, urls=sorted(member.peer_urls), error=error)
+            finally:
+                if self._writer is not None:
+                    self._writer.close()
+                    self._writer = None
+            await asyncio.sleep(delay)
+            delay = min(2 * delay, MAX_RETRY_DELAY_S)

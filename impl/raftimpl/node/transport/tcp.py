@@ -1,0 +1,444 @@
+"""Messages between servers over TCP.
+
+Each server connects to every other server, and sends only on the connections that it has opened. A message is dropped
+if there is no connection, or if the receiver is slow to read earlier messages. Raft allows this: the sender retries.
+
+A connection begins with a handshake, which names the cluster and both servers. With TLS, the certificate must be for
+the named server or its host. With or without TLS, the receiver then asks the named server, at its configured address,
+to confirm the connection. So an attacker who reaches the peer port cannot impersonate a server without controlling its
+address. `raftimpl.node.transport.admission` has the rules, and their exception for servers without a leader.
+
+Then come frames, each a message with its sender's logical clock, in MessagePack. Each snapshot has a separate
+connection, and its receiver acknowledges every piece. Questions that are not part of
+Raft also use a separate connection.
+"""
+
+import asyncio
+import socket
+import ssl
+from collections import Counter, defaultdict
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from contextlib import closing, contextmanager, suppress
+from typing import Any
+
+from msgspec.structs import replace
+
+from raftimpl.codec import ENCODER
+from raftimpl.core.types import InstallSnapshot, MalformedInputError, Message
+from raftimpl.logs import logger
+from raftimpl.net.failures import RateLimitedWarning, report_failure
+from raftimpl.net.listener import Address, Listener
+from raftimpl.node.configuration import parse_url
+from raftimpl.node.driver.interfaces import Receiver
+from raftimpl.node.driver.snapshotter import load_replica
+from raftimpl.node.errors import DiskError, StateMachineError
+from raftimpl.node.membership import MAX_READ_ELECTION_TIMEOUTS, Roster
+from raftimpl.node.records import Member
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.storage.files import CHUNK_BYTES
+from raftimpl.node.storage.snapshots import snapshot_index
+from raftimpl.node.transport import admission, protocol
+from raftimpl.node.transport.dialer import (
+    MAX_RETRY_DELAY_S,
+    MIN_RETRY_DELAY_S,
+    Dialer,
+    Link,
+    detect_broken_network,
+    valid_urls,
+)
+from raftimpl.node.transport.tls import require_certificate_for
+
+MAX_UNIDENTIFIED = 64
+"""Beyond it, the oldest connection from the address with the most of them is dropped. Another server is identified
+within a few round trips."""
+
+
+class Acceptor:
+    """Listens, calls `serve` for each connection, then closes it. With `tls`, all connections must use it.
+
+    A connection is unidentified until this server has verified which server it belongs to. Unidentified connections
+    must not take the file descriptors and memory that the disk and the other servers need, nor block a server that
+    reconnects.
+    """
+
+    def __init__(
+        self,
+        serve: Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]],
+        tls: ssl.SSLContext | None,
+        listener: type[Listener],
+    ) -> None:
+        self._serve = serve
+        self._tls = tls
+        self._listener = listener(self._accept, "cannot accept connections from other servers")
+        self.start = self._listener.start
+        self._open: dict[asyncio.Task[None], None] = {}  # ordered, so that simulations repeat
+        self._unidentified: dict[asyncio.Task[None], str] = {}
+
+    async def listen(self, addresses: Iterable[Address]) -> list[Address]:
+        """Listen at these addresses; connections wait until `start`.
+
+        Return the addresses, with the ports chosen for 0. Raises OSError.
+        """
+        for address in addresses:
+            await self._listener.bind(*address)
+        return self._listener.addresses
+
+    def identify(self, task: asyncio.Task[None]) -> None:
+        self._unidentified.pop(task, None)
+
+    async def close(self) -> None:
+        self._listener.close()
+        await asyncio.sleep(0)  # a task that is cancelled before it starts does not close its connection
+        tasks = list(self._open)
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    def _accept(self, connected: socket.socket, remote: Address) -> None:
+        if len(self._unidentified) >= MAX_UNIDENTIFIED:
+            [(busiest, _)] = Counter(self._unidentified.values()).most_common(1)
+            oldest = next(task for task, host in self._unidentified.items() if host == busiest)
+            del self._unidentified[oldest]
+            oldest.cancel()
+        task = asyncio.get_running_loop().create_task(self._handle(connected))
+        self._open[task] = None
+        self._unidentified[task] = remote[0]
+        for done in (report_failure, self._open.pop, self.identify):
+            task.add_done_callback(done)
+
+    async def _handle(self, connected: socket.socket) -> None:
+        loop = asyncio.get_running_loop()
+        reader = asyncio.StreamReader()
+        receiver = asyncio.StreamReaderProtocol(reader)
+        timeout = protocol.HANDSHAKE_TIMEOUT_S if self._tls else None
+        with suppress(OSError):  # a failed TLS handshake
+            try:
+                transport, _ = await loop.connect_accepted_socket(
+                    lambda: receiver, connected, ssl=self._tls, ssl_handshake_timeout=timeout
+                )
+            except BaseException:
+                connected.close()
+                raise
+            writer = asyncio.StreamWriter(transport, receiver, reader, loop)
+            try:
+                await self._serve(reader, writer)
+            finally:
+                writer.close()
+
+
+class TcpTransport:
+    """Sends and receives messages over TCP. With `tls`, all incoming connections must use it.
+
+    Each server has at most one incoming connection for messages and one for a snapshot.
+    """
+
+    driver: Receiver
+    roster: Roster
+
+    def __init__(
+        self, dialer: Dialer, folder: DataDir, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
+    ) -> None:
+        self._dialer = dialer
+        self._folder = folder
+        self._names = dialer.names
+        self._acceptor = Acceptor(self.serve, tls, listener)
+        self.listen = self._acceptor.listen
+        self.client_urls: dict[int, tuple[str, ...]] = {}
+        """The client URLs that other servers have announced."""
+        self._links: dict[int, Link] = {}
+        self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
+        self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
+        """The tasks that receive, by sender and purpose: "messages" or "snapshot"."""
+        # One for each server: the rate limit of one must not hide another one's warnings.
+        self._warn_refused = defaultdict[str, RateLimitedWarning](lambda: RateLimitedWarning("refused a connection"))
+        self._warn_invalid = defaultdict[int, RateLimitedWarning](
+            lambda: RateLimitedWarning("a server has sent an invalid message; its connection is closed")
+        )
+
+    def start(self, driver: Receiver) -> None:
+        self.driver = driver
+        self._dialer.distrusted = driver.distrusted
+        self._dialer.removed = driver.on_removed
+        self._dialer.fail = driver.fail
+        self._acceptor.start()
+
+    def set_roster(self, roster: Roster) -> None:
+        self.roster = roster
+        self._dialer.set_roster(roster)
+        self._connect()
+
+    def _connect(self) -> None:
+        """Connect to new members, and end the connections of removed ones."""
+        peers = self._dialer.peers
+        for gone in self._links.keys() - peers.keys():
+            self._links.pop(gone).task.cancel()
+        for (sender, _), task in list(self._incoming.items()):
+            if sender not in peers:
+                task.cancel()
+        for peer in peers.keys() - self._links.keys():
+            self._links[peer] = Link(self._dialer, peer)
+
+    def refuse(self, sender: int, reason: str) -> None:
+        self._warn_invalid[sender](peer=self._names[sender], reason=reason)
+        task = self._incoming.get((sender, "messages"))
+        if task:
+            task.cancel()
+
+    def is_connected(self, peer: int) -> bool:
+        return (peer, "messages") in self._incoming
+
+    async def close(self) -> None:
+        await self._acceptor.close()  # first, because an admission adds a link
+        tasks = [*self._snapshot_tasks.values(), *(link.task for link in self._links.values())]
+        for task in tasks:
+            task.cancel()
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    # Sending
+
+    def send(self, to: int, message: Message, clock: int) -> None:
+        if to not in self._links:  # it was removed
+            return
+        if not isinstance(message, InstallSnapshot):
+            self._links[to].send(clock, message)
+        elif to not in self._snapshot_tasks:
+            task = asyncio.get_running_loop().create_task(self._send_snapshot(to, message, clock))
+            self._snapshot_tasks[to] = task
+            task.add_done_callback(lambda _: self._snapshot_tasks.pop(to))
+
+    def snapshots_under_way(self) -> tuple[int, ...]:
+        return tuple(sorted(self._snapshot_tasks))
+
+    async def _send_snapshot(self, to: int, message: InstallSnapshot, clock: int) -> None:
+        name = message.snapshot.content
+        try:
+            reader, writer = await self._dialer.dial(to, snapshot=name)
+        except protocol.NO_CONNECTION:
+            return
+        try:
+            for chunk in await asyncio.to_thread(self._folder.read_snapshot, name):
+                protocol.write_frame(writer, chunk)
+                await writer.drain()
+                await self._acknowledged(to, reader)
+            protocol.write_frame(writer, b"")
+            protocol.write_frame(writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))
+            with suppress(EOFError):  # the connection ends when the snapshot is installed
+                while True:
+                    await self._acknowledged(to, reader)
+            logger.info("sent a snapshot", to=self._names[to], index=message.snapshot.last_included_index)
+            await asyncio.sleep(MIN_RETRY_DELAY_S)  # the response comes on another connection
+        except (OSError, EOFError, TimeoutError, protocol.PeerError, DiskError) as error:
+            logger.warning("failed to send a snapshot", to=self._names[to], error=str(error) or type(error).__name__)
+            await asyncio.sleep(MAX_RETRY_DELAY_S)
+        finally:
+            writer.close()
+
+    async def _acknowledged(self, to: int, reader: asyncio.StreamReader) -> None:
+        """Wait until a piece of a snapshot is acknowledged.
+
+        Raises PeerError, with the reason, if the snapshot is refused.
+        """
+        async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
+            refused = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+        if refused:
+            raise protocol.PeerError(refused.decode(errors="replace"))
+        self.driver.heard_from(to)
+
+    async def ask(self, to: int, question: int) -> float | None:
+        """Return a server's `answer` to a question; None if it has none, or does not respond."""
+        return await self._ask_seconds(to, protocol.HANDSHAKE_TIMEOUT_S, question=question)
+
+    async def measure_read(self, to: int) -> float | None:
+        """Ask a server for the seconds that a linearizable read takes there; None if it does not answer in time."""
+        timeout_s = 2 * MAX_READ_ELECTION_TIMEOUTS * self.driver.timing.election_timeout  # half of it to connect
+        # Earlier versions do not know this question. They take it for one about a lease, to which learners say None.
+        return await self._ask_seconds(to, timeout_s, measures_read=True, question=0)
+
+    async def _ask_seconds(self, to: int, timeout_s: float, **purpose: Any) -> float | None:
+        try:
+            async with asyncio.timeout(timeout_s):
+                reader, writer = await self._dialer.dial(to, **purpose)
+                with closing(writer):
+                    encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+            return protocol.decode_seconds(encoded)
+        except protocol.NO_CONNECTION:
+            return None
+
+    # Receiving
+
+    async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        """Identify the server that has connected, then receive until the connection ends."""
+        detect_broken_network(writer)
+        try:
+            handshake = await self._identify(reader, writer)
+            if handshake is None or handshake.token_to_confirm is not None or handshake.is_first_start:
+                return
+            if handshake.question is not None:
+                driver = self.driver
+                seconds = await driver.measure_read() if handshake.measures_read else driver.answer(handshake.question)
+                protocol.write_frame(writer, ENCODER.encode(seconds))
+                await writer.drain()
+            elif handshake.snapshot is not None:
+                with self._replace_connection(handshake.sender, "snapshot"):
+                    await self._receive_snapshot(handshake.sender, handshake.snapshot, reader, writer)
+            else:
+                with self._replace_connection(handshake.sender, "messages"):
+                    await self._receive_messages(handshake.sender, reader)
+        except (DiskError, StateMachineError) as error:
+            self.driver.fail(error)  # otherwise, this server would refuse all connections until its next write
+        except (OSError, EOFError, TimeoutError) as error:
+            logger.debug("a connection ended", error=str(error) or type(error).__name__)
+
+    @contextmanager
+    def _replace_connection(self, sender: int, purpose: str) -> Iterator[None]:
+        """End the server's earlier connection for the same purpose: the server has given it up."""
+        task = asyncio.current_task()
+        assert task is not None
+        earlier = self._incoming.get((sender, purpose))
+        if earlier:
+            earlier.cancel()
+        self._incoming[sender, purpose] = task
+        self._acceptor.identify(task)
+        try:
+            yield
+        finally:
+            if self._incoming.get((sender, purpose)) is task:
+                del self._incoming[sender, purpose]
+
+    async def _identify(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> protocol.Handshake | None:
+        """Answer a handshake; return it if the connection is accepted."""
+        peer = "unknown"
+        async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
+            encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+            try:
+                with suppress(MalformedInputError):
+                    peer = self._names.get(protocol.decode_version(encoded).sender, peer)
+                handshake = protocol.read_handshake(encoded, self._names)
+                answer = await self._answer(handshake, writer.get_extra_info("peercert"))
+            except protocol.PeerError as error:
+                answer = protocol.refusal_of(error)
+                self._warn_refused[peer](peer=peer, reason=str(error), remote=writer.get_extra_info("peername"))
+            protocol.write_frame(writer, ENCODER.encode(answer))
+            await writer.drain()
+        return None if answer.refusal else handshake
+
+    async def _answer(self, handshake: protocol.Handshake, certificate: Any) -> protocol.HandshakeAnswer:
+        """Return the answer to a handshake that is accepted. Raises PeerError, with the reason, for others."""
+        own = self._dialer.own
+        if handshake.joins_at is not None:
+            if await self.driver.measure_read() is None:
+                raise protocol.PeerError(f"{own.me.name} does not reach a quorum")
+            identity = admission.admit_joiner(handshake.joins_at, own, self.roster, self._seen_servers())
+            return protocol.HandshakeAnswer(admission=identity)
+        founder = handshake.founder
+        if founder:
+            admission.require_new_founder(founder, handshake.cluster_id, own, self.roster, self._seen_servers())
+            return protocol.HandshakeAnswer()
+        admission.require_same_cluster(handshake, own, self.roster)
+        if handshake.token_to_confirm is not None:
+            self._dialer.require_dialing(handshake.sender, handshake.token_to_confirm)
+            return protocol.HandshakeAnswer()
+        sender = with_certified_urls(self._expected_sender(handshake), certificate)
+        if handshake.question is None:  # the answers to questions are not secret
+            await self._admit(sender, handshake)
+        return protocol.HandshakeAnswer()
+
+    def _seen_servers(self) -> frozenset[int]:
+        return self._folder.seen_peers.union(self.driver.replica.sessions)
+
+    def _expected_sender(self, handshake: protocol.Handshake) -> Member:
+        return admission.expected_sender(handshake, self._dialer.peers.get(handshake.sender), self.driver.is_leaderless)
+
+    async def _admit(self, sender: Member, handshake: protocol.Handshake) -> None:
+        """Raise PeerError, with the reason, unless the connection is the sender's, and its data folder is intact."""
+        url = await self._dialer.confirm(sender, handshake.token)
+        name = admission.name_of(sender)
+        me = self._dialer.own.me.name
+        if not await self._folder.accept_peer(sender.number, handshake.epochs):
+            raise protocol.DistrustedError(  # the folder of this server may also be the old copy
+                f"{me} has seen {name} with another data folder, or with a newer state of this one: {name} or {me}"
+                " has an old data folder, and has lost votes or entries. Stop that server, and restore its folder"
+                " or replace the server"
+            )
+        if sender.number in self._dialer.distrusted_by:  # messages would go in one direction only
+            raise protocol.PeerError(
+                f"{name} does not trust the data folder of {me}, so {me} does not listen to {name}"
+            )
+        admission.require_same_cluster(handshake, self._dialer.own, self.roster)  # it may have been removed meanwhile
+        known = self._dialer.peers.get(sender.number)
+        if known is None or url not in known.peer_urls:
+            logger.warning("admitted a server at an unknown address, because there is no leader", peer=name, url=url)
+        self.client_urls[sender.number] = handshake.client_urls
+        self._dialer.found_at(sender, url)
+        self._connect()
+
+    async def _receive_messages(self, sender: int, reader: asyncio.StreamReader) -> None:
+        try:
+            while sender not in self._dialer.distrusted_by:
+                encoded = await protocol.read_frame(reader, lambda: self.driver.heard_from(sender))
+                received = protocol.decode_message(encoded)
+                if isinstance(received.message, InstallSnapshot):
+                    raise MalformedInputError("InstallSnapshot came without its snapshot")
+                self.driver.receive(sender, received.message, received.clock)
+                while not self.driver.has_capacity:
+                    await asyncio.sleep(MIN_RETRY_DELAY_S)
+        except MalformedInputError as error:
+            self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
+        finally:
+            if self._incoming.get((sender, "messages")) is asyncio.current_task():
+                self.driver.disconnected(sender)
+
+    async def _receive_snapshot(
+        self, sender: int, name: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
+    ) -> None:
+        """Store a snapshot, then deliver its InstallSnapshot message.
+
+        The state machine is loaded before the snapshot becomes durable: a server could not restart from an invalid
+        snapshot. Loading takes long, so every piece is acknowledged.
+        """
+        loop = asyncio.get_running_loop()
+
+        def acknowledge() -> None:
+            self.driver.heard_from(sender)
+            protocol.write_frame(writer, b"")
+
+        async def chunks() -> AsyncIterator[bytes]:
+            while chunk := await protocol.read_frame(reader, max_bytes=CHUNK_BYTES):
+                yield bytes(chunk)
+                acknowledge()
+                await writer.drain()
+
+        def acknowledged(pieces: Iterable[bytes]) -> Iterator[bytes]:
+            for piece in pieces:
+                loop.call_soon_threadsafe(acknowledge)
+                yield piece
+
+        try:
+            replica = await self._folder.receive_snapshot(
+                name, chunks(), lambda pieces: load_replica(name, acknowledged(pieces), self.driver.new_machine)
+            )
+            received = protocol.decode_message(await protocol.read_frame(reader))
+            message = received.message
+            installed = message.snapshot if isinstance(message, InstallSnapshot) else None
+            if installed is None or (installed.content, installed.last_included_index) != (name, snapshot_index(name)):
+                raise MalformedInputError(f"the message after snapshot {name.decode()} does not install it")
+        except MalformedInputError as error:
+            self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
+            protocol.write_frame(writer, str(error).encode()[: protocol.MAX_HANDSHAKE_BYTES])
+            return
+        self.driver.receive(sender, message, received.clock, replica)
+
+
+def with_certified_urls(sender: Member, certificate: Any) -> Member:
+    """Return a server with those of its URLs that its certificate permits. Raises PeerError if there are none."""
+    urls = []
+    refusal = protocol.PeerError(f"{admission.name_of(sender)} has no valid peer URL")
+    for url in valid_urls(sender):
+        try:
+            require_certificate_for(certificate, admission.name_of(sender), parse_url("URL", url).host)
+            urls.append(url)
+        except protocol.PeerError as error:
+            refusal = error
+    if not urls:
+        raise refusal
+    return replace(sender, peer_urls=tuple(urls))

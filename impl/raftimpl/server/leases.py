@@ -1,0 +1,127 @@
+"""Lease expiry: the leader measures the time, and ends leases through the log."""
+
+import asyncio
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from heapq import heappop, heappush
+from itertools import islice
+from typing import NamedTuple
+
+from raftimpl.node import Node, RequestFailedError
+from raftimpl.store.machine import StoreMachine
+from raftimpl.store.requests import LeaseExpire, LeaseResponse
+from raftimpl.store.store import Store
+
+MAX_EXPIRED = 500
+"""Leases to end in one heartbeat interval."""
+
+MIN_STALE_DEADLINES = 1_000
+"""Outdated deadlines that may remain in the queue, in addition to one for each lease."""
+
+
+class Deadline(NamedTuple):
+    """When the lease `id` ends. Out of date if the lease has had more renewals than `renewal`."""
+
+    end: float
+    id: int
+    renewal: int
+
+
+class Lessor:
+    """The deadline of each lease, by the leader's clock. Followers measure no time.
+
+    The leader learns of grants and renewals when it applies them, so no lease ends before the time granted to its
+    client. As in etcd, a new leader gives every lease its full time again, because it does not know the old deadlines.
+    If the leader has not seen a renewal yet, the store refuses to end the lease (`LeaseExpire`).
+    """
+
+    def __init__(self, clock: Callable[[], float]) -> None:
+        self._clock = clock
+        self.on_role_change(Store(), is_leader=False)
+
+    def on_role_change(self, store: Store, is_leader: bool) -> None:
+        """Start the full time of every lease in the store if this server leads now; otherwise forget all deadlines."""
+        self._store = store
+        now = self._clock()
+        deadlines = {}
+        for id in store.leases() if is_leader else ():
+            lease = store.lease(id)
+            if lease:
+                deadlines[id] = Deadline(now + lease.ttl, id, lease.renewal)
+        self._set_deadlines(deadlines)
+
+    def _set_deadlines(self, deadlines: dict[int, Deadline]) -> None:
+        self._deadlines = deadlines
+        self._queue = sorted(deadlines.values())  # a heap; it may also contain outdated deadlines
+        self._max_queue = 2 * len(deadlines) + MIN_STALE_DEADLINES
+
+    def on_applied(self, answer: LeaseResponse) -> None:
+        """Note a grant or renewal that was applied while this server leads."""
+        lease = self._store.lease(answer.id)
+        if lease:
+            deadline = Deadline(self._clock() + answer.ttl, answer.id, lease.renewal)
+            self._deadlines[answer.id] = deadline
+            heappush(self._queue, deadline)
+            if len(self._queue) > self._max_queue:
+                self._set_deadlines({id: each for id, each in self._deadlines.items() if self._is_alive(each)})
+
+    def _is_alive(self, deadline: Deadline) -> bool:
+        """Return whether a lease exists and has not been renewed since."""
+        lease = self._store.lease(deadline.id)
+        return lease is not None and lease.renewal == deadline.renewal
+
+    def remaining(self, id: int) -> float:
+        """Return the remaining seconds of a lease; 0 if it has expired or is unknown."""
+        deadline = self._deadlines.get(id)
+        return max(0.0, deadline.end - self._clock()) if deadline else 0.0
+
+    def expired(self) -> Iterator[LeaseExpire]:
+        """Yield a request to end each expired lease. `retry_if_alive` makes it yield one again."""
+        now = self._clock()
+        while self._queue and self._queue[0].end <= now:
+            deadline = heappop(self._queue)
+            if self._is_alive(deadline):
+                yield LeaseExpire(deadline.id, deadline.renewal)
+
+    def retry_if_alive(self, request: LeaseExpire) -> None:
+        """Handle the end of a request from `expired`: if the lease still exists, try again later."""
+        deadline = self._deadlines.get(request.id)
+        if deadline and deadline.renewal == request.renewal and self._is_alive(deadline):
+            heappush(self._queue, deadline)
+
+
+class LeaseKeeper:
+    """Runs a `Lessor` while a node leads. To notice a new leadership late only makes leases longer."""
+
+    def __init__(self, node: Node[StoreMachine]) -> None:
+        self._node = node
+        self._lessor = Lessor(asyncio.get_running_loop().time)
+        self._led: tuple[int, StoreMachine] | None = None
+
+    def remaining(self, id: int) -> float | None:
+        """Return the remaining seconds of a lease; None if this server is not the leader, whose clock decides."""
+        self._follow_leadership()
+        return self._lessor.remaining(id) if self._led else None
+
+    async def expire(self) -> None:
+        """End expired leases through the log, until it is cancelled. A renewal that is applied first prevents that."""
+        async with asyncio.TaskGroup() as tasks:
+            while True:
+                self._follow_leadership()
+                for request in islice(self._lessor.expired(), MAX_EXPIRED):
+                    tasks.create_task(self._end(request))
+                await asyncio.sleep(self._node.configuration.timing.heartbeat_interval)
+
+    async def _end(self, request: LeaseExpire) -> None:
+        with suppress(RequestFailedError):
+            await self._node.propose(request)
+        self._lessor.retry_if_alive(request)
+
+    def _follow_leadership(self) -> None:
+        machine = self._node.machine
+        term, _, is_leader = self._node.leadership
+        led = (term, machine) if is_leader else None
+        if led != self._led:
+            self._led = led
+            self._lessor.on_role_change(machine.store, is_leader)
+            machine.on_lease = self._lessor.on_applied if is_leader else None

@@ -1,0 +1,23 @@
+"""Replicas of the store."""
+
+from collections.abc import Iterable
+
+from raftimpl.codec import ENCODER
+from raftimpl.node import replica
+from raftimpl.node.driver import snapshotter
+from raftimpl.node.replica import Replica
+from raftimpl.store.machine import StoreMachine
+
+encode_batch = ENCODER.encode
+
+
+def new_replica() -> Replica:
+    return Replica(StoreMachine)
+
+
+def from_snapshot(pieces: Iterable[bytes]) -> Replica:
+    return replica.from_snapshot(pieces, StoreMachine)
+
+
+def load_replica(name: bytes, pieces: Iterable[bytes]) -> Replica:
+    return snapshotter.load_replica(name, pieces, StoreMachine)

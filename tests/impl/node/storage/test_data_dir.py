@@ -1,0 +1,667 @@
+"""The data folder of a server: ownership, locks, errors of the operating system, snapshots."""
+
+import asyncio
+import ctypes
+import errno
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import AsyncIterator, Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+
+import pytest
+from msgspec.structs import replace
+
+from raftimpl.core.types import DurableState, Entry, InvariantViolationError, MalformedInputError, Persist, Snapshot
+from raftimpl.node.driver.interfaces import Disk
+from raftimpl.node.errors import DiskError, MissingSnapshotError
+from raftimpl.node.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, DataDir, Epochs
+from raftimpl.node.storage.files import Files
+from raftproof.torture.simulated.file_system import MemoryFileSystem
+from tests.impl.node.replicas import load_replica
+from tests.impl.node.storage.folders import opened
+
+
+def entry(index: int, command: bytes = b"x") -> Persist:
+    return Persist(1, 0, index, (Entry(1, command),))
+
+
+@pytest.fixture
+def folder(tmp_path: Path) -> Iterator[DataDir]:
+    folder = opened(tmp_path / "data")
+    yield folder
+    folder.close()
+
+
+async def each(*chunks: bytes) -> AsyncIterator[bytes]:
+    for chunk in chunks:
+        yield chunk
+
+
+def test_a_folder_is_a_disk(tmp_path: Path) -> None:
+    folder: Disk = opened(tmp_path / "not" / "yet" / "there")
+    assert (folder.durable, folder.records, folder.incarnation) == (DurableState(), 0, 1)
+
+
+def test_synced_records_are_recovered(tmp_path: Path) -> None:
+    folder = opened(tmp_path)
+    assert [folder.append(entry(1)), folder.append(entry(2, b"y"))] == [1, 2]
+    asyncio.run(folder.sync())
+    folder.append(entry(3))
+    folder.close()
+    again = opened(tmp_path)
+    assert again.durable == DurableState(1, 0, DurableState().log.extended((Entry(1, b"x"), Entry(1, b"y"))))
+    assert (again.records, again.incarnation, again.repaired) == (2, 2, "")
+    again.close()
+
+
+def test_syncs_at_the_same_time(tmp_path: Path) -> None:
+    """Each sync returns when the records before it are durable. A cancelled one loses nothing."""
+
+    async def write(folder: DataDir) -> None:
+        is_free = threading.Event()
+        folder._syncing.submit(is_free.wait)
+        syncs = []
+        for index in range(1, 11):
+            folder.append(entry(index))
+            syncs.append(asyncio.create_task(folder.sync()))
+            await asyncio.sleep(0)
+        syncs[3].cancel()
+        await asyncio.wait({syncs[3]})
+        is_free.set()
+        await syncs[-1]
+
+    folder = opened(tmp_path)
+    asyncio.run(write(folder))
+    folder.close()
+    again = opened(tmp_path)
+    assert again.durable.log.last_index == again.records == 10
+    again.close()
+
+
+# What other servers know of it
+
+
+def accepted(path: Path, epochs: Sequence[int]) -> bool:
+    folder = opened(path)
+    try:
+        return asyncio.run(folder.accept_peer(2, epochs))
+    finally:
+        folder.close()
+
+
+def epochs_of(path: Path) -> tuple[int, ...]:
+    folder = opened(path)
+    try:
+        return asyncio.run(folder.publish_epochs())
+    finally:
+        folder.close()
+
+
+def test_new_and_old_folders_are_detected_by_their_epochs(tmp_path: Path) -> None:
+    """The current folder is accepted however often it was opened."""
+    mine = tmp_path / "mine"
+    other = tmp_path / "other"
+    copy = tmp_path / "copy"
+    assert accepted(mine, epochs_of(other))
+    shutil.copytree(other, copy)
+    assert accepted(mine, epochs_of(other))
+    for _ in range(3):
+        assert not accepted(mine, epochs_of(copy))
+        assert not accepted(mine, epochs_of(tmp_path / "new"))
+    for _ in range(3):
+        epochs_of(other)
+    assert accepted(mine, epochs_of(other))
+    assert accepted(mine, epochs_of(other)[:7])
+
+
+def test_epochs_of_several_servers_at_the_same_time(folder: DataDir) -> None:
+    async def meet_all() -> list[bool]:
+        return await asyncio.gather(*(folder.accept_peer(server, [server]) for server in range(50)))
+
+    assert all(asyncio.run(meet_all()))
+    assert not asyncio.run(folder.accept_peer(49, [0]))
+
+
+def test_failed_starts_do_not_displace_old_epochs(tmp_path: Path) -> None:
+    last = epochs_of(tmp_path)[-1]
+    for _ in range(5):
+        opened(tmp_path).close()
+    epochs = epochs_of(tmp_path)
+    assert (len(epochs), epochs[0]) == (2, last)
+    assert opened_often(tmp_path) == 7
+
+
+def opened_often(path: Path) -> int:
+    folder = opened(path)
+    folder.close()
+    return folder.incarnation - 1
+
+
+def test_a_folder_of_an_earlier_version_keeps_its_epochs(tmp_path: Path) -> None:
+    opened_often(tmp_path / "s1")
+    (tmp_path / "s1" / EPOCHS).rename(tmp_path / "s1" / EARLIER_EPOCHS)
+    assert opened_often(tmp_path / "s1") == 1
+
+
+def test_the_oldest_epochs_are_removed() -> None:
+    epochs = Epochs()
+    for epoch in range(MAX_EPOCHS):
+        epochs = replace(epochs.opened_again(0, epoch), is_published=True)
+    later = epochs.opened_again(0, epoch=2**62)
+    assert (later.count, len(later.epochs)) == (MAX_EPOCHS + 1, MAX_EPOCHS)
+    assert later.epochs[:-1] == epochs.epochs[1:]
+
+
+def test_an_old_copy_of_the_log_is_refused(tmp_path: Path) -> None:
+    """The other files are up to date."""
+    data = tmp_path / "data"
+    copy = tmp_path / "copy"
+    for number in range(1, 3):
+        folder = opened(data)
+        folder.append(entry(number))
+        asyncio.run(folder.sync())
+        folder.close()
+        if number == 1:
+            shutil.copytree(data, copy)
+    opened(data).close()
+    for name in ("wal", "synced", "snapshots"):
+        there = data / name
+        if there.is_dir():
+            shutil.rmtree(there)
+            shutil.copytree(copy / name, there)
+        else:
+            shutil.copy(copy / name, there)
+    with pytest.raises(
+        DiskError, match=f"{data / 'wal'} ends with record 1, but had 2 when the folder was last opened"
+    ):
+        opened(data)
+
+
+# Whose it is
+
+
+@pytest.mark.parametrize(("cluster", "member", "text"), [(255, 1, "cluster 7"), (7, 255, "member 1")])
+def test_a_folder_of_another_server_is_refused(tmp_path: Path, cluster: int, member: int, text: str) -> None:
+    opened(tmp_path).close()
+    with pytest.raises(DiskError, match=rf"{tmp_path} belongs to {text}, but this server to \w+ ff: use a separate"):
+        opened(tmp_path, cluster, member)
+    opened(tmp_path).close()
+
+
+def test_a_folder_with_other_files_is_refused(tmp_path: Path) -> None:
+    (tmp_path / "holiday.jpg").touch()
+    with pytest.raises(DiskError, match=f"{tmp_path} is not a data folder, because it contains 'holiday.jpg'"):
+        opened(tmp_path)
+    assert os.listdir(tmp_path) == ["holiday.jpg"]
+
+
+def test_a_folder_cannot_be_opened_twice(tmp_path: Path) -> None:
+    folder = opened(tmp_path)
+    with pytest.raises(DiskError, match=f"{tmp_path} is in use by process {os.getpid()}: stop that server first"):
+        opened(tmp_path)
+    folder.close()
+    opened(tmp_path).close()
+
+
+def test_a_folder_cannot_be_opened_by_two_processes(tmp_path: Path) -> None:
+    """The error names the first process. A killed process holds no lock."""
+    code = (
+        "import sys; from pathlib import Path; from tests.impl.node.storage.folders import opened;"
+        f"folder = opened(Path({str(tmp_path)!r})); print('open', flush=True); sys.stdin.read()"
+    )
+    pipe = subprocess.PIPE
+    with subprocess.Popen([sys.executable, "-c", code], stdin=pipe, stdout=pipe) as other:
+        assert other.stdout is not None
+        assert other.stdout.readline() == b"open\n"
+        with pytest.raises(DiskError, match=f"{tmp_path} is in use by process {other.pid}:"):
+            opened(tmp_path)
+        other.kill()
+    opened(tmp_path).close()
+
+
+SMALL_FILES: list[tuple[str, Callable[[bytes], bytes], str]] = [
+    ("identity", lambda content: content[:-2], "identity is damaged: the checksum does not match"),
+    ("identity", lambda content: content.replace(b"7", b"8"), "identity is damaged: the checksum does not match"),
+    ("epochs", lambda content: content.replace(b"1", b"2"), "epochs is damaged: the checksum does not match"),
+    ("epochs", lambda _: b"", "epochs is damaged"),
+    ("epochs", lambda _: b'"x"\n23e6af44\n', "epochs is damaged"),
+    ("peers", lambda _: b"{}", "peers is damaged"),
+]
+
+
+@pytest.mark.parametrize(("name", "change", "text"), SMALL_FILES)
+def test_damaged_small_files(tmp_path: Path, name: str, change: Callable[[bytes], bytes], text: str) -> None:
+    opened(tmp_path).close()
+    (tmp_path / name).write_bytes(change((tmp_path / name).read_bytes()))
+    with pytest.raises(DiskError, match=f"{tmp_path}/{text}"):
+        opened(tmp_path)
+
+
+def in_place_of(path: Path, kind: str) -> None:
+    """Replace a regular file by another kind of file."""
+    path.unlink()
+    match kind:
+        case "a FIFO":
+            os.mkfifo(path)
+        case "a device":
+            path.symlink_to("/dev/zero")
+        case "a folder":
+            path.mkdir()
+        case "a loop of links":
+            path.symlink_to(path)
+
+
+@pytest.mark.parametrize("kind", ["a FIFO", "a device", "a folder", "a loop of links"])
+def test_something_else_in_place_of_a_file_is_refused_at_once(tmp_path: Path, kind: str) -> None:
+    folder = opened(tmp_path / "example")
+    name = snapshot_of(folder, 1, b"state").decode()
+    cut(folder, 1, name.encode())
+    folder.close()
+    for file in ("lock", "identity", "epochs", "peers", "synced", "wal/0001.wal", f"snapshots/{name}"):
+        data = tmp_path / file.replace("/", " ")
+        shutil.copytree(tmp_path / "example", data)
+        in_place_of(data / file, kind)
+        with pytest.raises(DiskError, match=r"Too many levels|Is a directory|is not a regular file") as refused:
+            opened(data)
+        assert str(data / file) in str(refused.value)
+
+
+def test_a_huge_sparse_file_is_refused(tmp_path: Path) -> None:
+    opened(tmp_path).close()
+    os.truncate(tmp_path / "peers", 1 << 40)
+    with pytest.raises(DiskError, match="peers is damaged: expected at most 1048576 bytes"):
+        opened(tmp_path)
+
+
+@pytest.mark.parametrize("name", ["epochs", "peers", "wal", "snapshots"])
+def test_missing_files(tmp_path: Path, name: str) -> None:
+    data = tmp_path / "data"
+    kept = tmp_path / "kept"
+    opened(data).close()
+    (data / name).rename(kept)
+    with pytest.raises(
+        DiskError, match=rf"cannot \w+ {data}/{name}: No such file .*: restore it from an up-to-date copy; do"
+    ):
+        opened(data)
+    assert not (data / name).exists()
+    kept.rename(data / name)
+    opened(data).close()
+
+
+def test_a_missing_synced_position(tmp_path: Path) -> None:
+    opened(tmp_path).close()
+    (tmp_path / "synced").unlink()
+    with pytest.raises(DiskError, match=f"{tmp_path}/synced is damaged at offset 0: the file is missing"):
+        opened(tmp_path)
+
+
+def test_a_folder_with_another_format_is_refused(tmp_path: Path) -> None:
+    opened(tmp_path).close()
+    Files().replace_json(tmp_path / "identity", {"format": 2, "cluster": "7", "member": "1"})
+    with pytest.raises(DiskError, match="identity has format 2; this version reads format 1"):
+        opened(tmp_path)
+
+
+@pytest.mark.parametrize("kind", ["records", "snapshots"])
+def test_a_missing_identity_does_not_create_a_new_server(tmp_path: Path, kind: str) -> None:
+    """Only an unfinished folder without data may be created again."""
+    folder = opened(tmp_path)
+    if kind == "records":
+        folder.append(entry(1))
+        asyncio.run(folder.sync())
+    else:
+        asyncio.run(folder.save_snapshot(1, iter([b"state"])))
+    folder.close()
+    (tmp_path / "identity").unlink()
+    with pytest.raises(DiskError, match=f"{tmp_path}/identity is missing, but the folder contains data"):
+        opened(tmp_path)
+
+
+# What the operating system refuses
+
+
+def test_a_file_in_place_of_the_folder(tmp_path: Path) -> None:
+    (tmp_path / "file").touch()
+    with pytest.raises(DiskError, match=f"cannot create {tmp_path}/file: File exists; expected the path of a folder"):
+        opened(tmp_path / "file")
+    with pytest.raises(DiskError, match=f"cannot create {tmp_path}/file: File exists; expected the path of a folder"):
+        opened(tmp_path / "file" / "x")
+
+
+@pytest.mark.parametrize(
+    ("number", "text"),
+    [
+        (errno.EACCES, "Permission denied; the server's user must own the data folder"),
+        (errno.EROFS, "Read-only file system; the file system is mounted read-only"),
+        (errno.ENOSPC, "No space left on device; free some space on this disk"),
+        (errno.EMFILE, r"Too many open files; raise the limit on open files"),
+        (errno.EINTR, "Interrupted system call$"),
+    ],
+)
+def test_errors_name_the_file_and_say_what_to_do(number: int, text: str) -> None:
+    system = MemoryFileSystem()
+    system.mkdir("/data")
+    system.names.clear()
+    system.calls = 0
+    system.fail_at = {2: number}  # the first call after listing the folder
+    with pytest.raises(DiskError, match=f"cannot open /data/lock: {text}"):
+        opened(Path("/data"), system=system)
+    assert system.names[1] == "create"
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can mount a file system")
+def test_a_full_disk(tmp_path: Path) -> None:
+    """After an error, nothing more is written. With free space again, all synced records are recovered."""
+    with mounted(tmp_path, "size=300k"):
+        folder = opened(tmp_path / "data")
+        synced = 0
+
+        async def fill() -> None:
+            nonlocal synced
+            for index in range(1, 1000):
+                folder.append(entry(index, b"x" * 1000))
+                await folder.sync()
+                synced = index
+
+        with pytest.raises(DiskError, match=rf"cannot write to {tmp_path}/data/wal/0001.wal: No space left"):
+            asyncio.run(fill())
+        assert synced > 100
+        with pytest.raises(DiskError, match="is unusable since an earlier error: cannot write to"):
+            folder.append(entry(synced + 1))
+        with pytest.raises(DiskError, match="is unusable since an earlier error: cannot write to"):
+            asyncio.run(folder.sync())
+        with pytest.raises(DiskError, match="is unusable since an earlier error: cannot write to"):
+            asyncio.run(folder.save_snapshot(1, iter([b""])))
+        folder.close()
+        with pytest.raises(DiskError, match="No space left on device; free some space on this disk, then start"):
+            opened(tmp_path / "data")
+        remounted(tmp_path, "size=900k")
+        again = opened(tmp_path / "data")
+        assert synced <= again.durable.log.last_index <= synced + 1
+        again.close()
+        remounted(tmp_path, "ro")
+        with pytest.raises(DiskError, match=f"cannot open {tmp_path}/data/lock: Read-only file"):
+            opened(tmp_path / "data")
+
+
+class mounted:  # noqa: N801
+    """A context with a file system in memory at a path."""
+
+    def __init__(self, path: Path, options: str) -> None:
+        self._path = path
+        self._options = options
+
+    def __enter__(self) -> None:
+        if mount(self._path, 0, self._options):
+            pytest.skip("this container may not mount a file system")
+
+    def __exit__(self, *_: object) -> None:
+        LIBC.umount2(os.fsencode(self._path), 2)  # MNT_DETACH
+
+
+LIBC = ctypes.CDLL(None, use_errno=True)
+
+
+def mount(path: Path, flags: int, options: str) -> int:
+    return int(LIBC.mount(b"tmpfs", os.fsencode(path), b"tmpfs", flags, options.encode()))
+
+
+def remounted(path: Path, options: str) -> None:
+    read_only = 1
+    remount = 32
+    flags = remount | (read_only if options == "ro" else 0)
+    assert mount(path, flags, "" if options == "ro" else options) == 0
+
+
+def test_a_file_size_limit(tmp_path: Path) -> None:
+    """An incomplete write is removed; it was never acknowledged."""
+    code = f"""
+import asyncio, resource, signal
+from pathlib import Path
+from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.test_data_dir import entry
+signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+folder = opened(Path({str(tmp_path)!r}))
+resource.setrlimit(resource.RLIMIT_FSIZE, (5000, 5000))
+async def fill():
+    for index in range(1, 20):
+        folder.append(entry(index, b"x" * 900))
+        await folder.sync()
+        print(index, flush=True)
+try:
+    asyncio.run(fill())
+except Exception as error:
+    print(error)
+"""
+    run = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)
+    *synced, text = run.stdout.splitlines()
+    assert text.startswith(f"cannot write to {tmp_path}/wal/0001.wal: File too large; raise the limit on file sizes")
+    again = opened(tmp_path)
+    assert again.records == int(synced[-1])
+    assert again.repaired.startswith("removed ")
+    again.close()
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
+def test_a_folder_of_another_user() -> None:
+    with tempfile.TemporaryDirectory() as name:  # tmp_path lies in a folder that others may not even enter
+        os.chmod(name, 0o755)
+        code = f"""
+import os; from pathlib import Path; from tests.impl.node.storage.folders import opened
+os.setgid(65534); os.setuid(65534)
+opened(Path({name!r}) / "data")
+"""
+        run = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
+    assert f"cannot create {name}/data: Permission denied; the server's user must own" in run.stderr
+
+
+def test_a_closed_folder_is_unusable(tmp_path: Path) -> None:
+    folder = opened(tmp_path)
+    folder.close()
+    folder.close()
+    with pytest.raises(DiskError, match=f"{tmp_path} is unusable since an earlier error: {tmp_path} was closed"):
+        folder.append(entry(1))
+    with pytest.raises(DiskError, match="was closed"):
+        asyncio.run(folder.sync())
+
+
+# Snapshots
+
+
+def snapshot_of(folder: DataDir, index: int, *chunks: bytes) -> bytes:
+    return asyncio.run(folder.save_snapshot(index, iter(chunks)))
+
+
+def files_of(folder: DataDir) -> list[str]:
+    return sorted(os.listdir(folder.path / "snapshots"))
+
+
+def test_a_snapshot(folder: DataDir) -> None:
+    name = snapshot_of(folder, 5, b"one", b"", b"two")
+    assert name == b"0000000000000005-25b6746d5172ed6352966a013d93ac846e1110d5a25e8f183b5931f4688842a1"
+    assert b"".join(folder.read_snapshot(name)) == b"onetwo"
+    assert files_of(folder) == [name.decode()]
+
+
+def test_a_large_snapshot_is_returned_in_pieces(folder: DataDir) -> None:
+    content = os.urandom((5 << 20) + 17)
+    name = snapshot_of(folder, 1, content)
+    chunks = list(folder.read_snapshot(name))
+    assert b"".join(chunks) == content
+    assert max(map(len, chunks)) <= 1 << 20
+
+
+def test_a_missing_snapshot(folder: DataDir) -> None:
+    with pytest.raises(MissingSnapshotError, match="there is no snapshot b'no'"):
+        folder.read_snapshot(b"no")
+
+
+def test_no_data_of_a_damaged_snapshot_is_returned(folder: DataDir) -> None:
+    """Not even the first chunk, if only the end of the file is damaged."""
+    name = snapshot_of(folder, 1, b"x" * (3 << 20))
+    path = folder.path / "snapshots" / name.decode()
+    path.write_bytes(path.read_bytes()[:-1])
+    with pytest.raises(DiskError, match=f"{path} is damaged: the SHA-256 does not match its name"):
+        folder.read_snapshot(name)
+
+
+def test_a_failed_snapshot_leaves_no_file(folder: DataDir) -> None:
+    def chunks() -> Iterator[bytes]:
+        yield b"one"
+        raise ValueError("no more")
+
+    with pytest.raises(ValueError, match="no more"):
+        asyncio.run(folder.save_snapshot(1, chunks()))
+    assert files_of(folder) == []
+
+
+def test_a_received_snapshot(folder: DataDir, tmp_path: Path) -> None:
+    other = opened(tmp_path / "other")
+    name = snapshot_of(other, 3, b"one", b"two")
+    other.close()
+    for _ in range(2):
+        assert asyncio.run(folder.receive_snapshot(name, each(b"o", b"netwo"), b"".join)) == b"onetwo"
+        assert b"".join(folder.read_snapshot(name)) == b"onetwo"
+        assert files_of(folder) == [name.decode()]
+
+
+@pytest.mark.parametrize(
+    "name", [b"", b"../../etc/passwd", b"0" * 64, b"g" * 16 + b"-" + b"0" * 64, b"f" * 16 + b"-" + b"0" * 64]
+)
+def test_an_invalid_name_of_a_received_snapshot_is_refused(folder: DataDir, name: bytes) -> None:
+    with pytest.raises(MalformedInputError, match="invalid snapshot name"):
+        asyncio.run(folder.receive_snapshot(name, each(b"x"), list))
+
+
+def test_a_received_snapshot_with_a_wrong_checksum_is_refused(folder: DataDir) -> None:
+    """The folder remains usable."""
+    with pytest.raises(MalformedInputError, match=r"expected snapshot .* received b'0000000000000001-2d71"):
+        asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x"), list))
+    folder.append(entry(1))
+    asyncio.run(folder.sync())
+    wait(folder)
+    assert files_of(folder) == []
+
+
+def test_a_received_snapshot_that_cannot_be_loaded_is_not_stored(folder: DataDir) -> None:
+    content = b"garbage"
+    name = b"%016x-%s" % (1, hashlib.sha256(content).hexdigest().encode())
+    with pytest.raises(MalformedInputError, match="invalid snapshot"):
+        asyncio.run(folder.receive_snapshot(name, each(content), partial(load_replica, name)))
+    folder.append(entry(1))
+    asyncio.run(folder.sync())
+    wait(folder)
+    assert files_of(folder) == []
+
+
+def test_a_too_large_received_snapshot_is_refused(folder: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("raftimpl.node.storage.data_dir.MAX_SNAPSHOT_BYTES", 2)
+    with pytest.raises(MalformedInputError, match="the snapshot is larger than 2 bytes"):
+        asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x", b"x", b"x"), list))
+    wait(folder)
+    assert files_of(folder) == []
+
+
+def test_a_received_snapshot_that_ends_early(folder: DataDir) -> None:
+    async def broken() -> AsyncIterator[bytes]:
+        yield b"x"
+        raise EOFError("the connection is lost")
+
+    with pytest.raises(EOFError):
+        asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), broken(), list))
+    wait(folder)
+    assert files_of(folder) == []
+
+
+def wait(folder: DataDir) -> None:
+    """Wait for the work of other threads."""
+    folder._storing.shutdown()
+    folder._syncing.shutdown()
+
+
+def cut(folder: DataDir, index: int, name: bytes) -> None:
+    """Make a snapshot part of the durable state."""
+    folder.append(Persist(1, 0, index + 1, (), Snapshot(index, 1, name)))
+    asyncio.run(folder.sync())
+
+
+def test_discarding_removes_only_earlier_snapshots(tmp_path: Path) -> None:
+    folder = opened(tmp_path)
+    names = [snapshot_of(folder, index, b"%d" % index) for index in (1, 5, 9)]
+    cut(folder, 5, names[1])
+    folder.discard_before(names[1])
+    folder.close()
+    assert files_of(folder) == [names[1].decode(), names[2].decode()]
+    again = opened(tmp_path)
+    assert files_of(folder) == [names[1].decode()], "the later one was never part of the durable state"
+    assert again.durable.log.snapshot.content == names[1]
+    again.close()
+
+
+def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(folder: DataDir) -> None:
+    """A slow follower may still be receiving it."""
+    old = snapshot_of(folder, 1, b"x" * (2 << 20))
+    new = snapshot_of(folder, 2, b"new")
+    chunks = folder.read_snapshot(old)
+    size = len(next(chunks))
+    cut(folder, 2, new)
+    folder.discard_before(new)
+    wait(folder)
+    assert files_of(folder) == [new.decode()]
+    assert size + sum(map(len, chunks)) == 2 << 20
+
+
+def test_the_log_cannot_begin_with_a_missing_snapshot(folder: DataDir) -> None:
+    with pytest.raises(InvariantViolationError, match="snapshot b'no' is not on disk"):
+        folder.append(Persist(1, 0, 2, (), Snapshot(1, 1, b"no")))
+    with pytest.raises(DiskError, match="snapshot b'no' is not part of the durable state"):
+        folder.discard_before(b"no")
+
+
+@pytest.mark.parametrize(
+    ("is_removed", "text"), [(True, "is missing, but the log needs it"), (False, "is damaged: the SHA")]
+)
+def test_a_folder_without_its_snapshot_is_refused(tmp_path: Path, is_removed: bool, text: str) -> None:
+    folder = opened(tmp_path)
+    name = snapshot_of(folder, 1, b"state")
+    cut(folder, 1, name)
+    folder.close()
+    path = tmp_path / "snapshots" / name.decode()
+    if is_removed:
+        path.unlink()
+    else:
+        path.write_bytes(b"stale")
+    with pytest.raises(DiskError, match=f"{path} {text}"):
+        opened(tmp_path)
+
+
+def test_temporary_files_are_removed(tmp_path: Path) -> None:
+    opened(tmp_path).close()
+    for name in ("identity.new", "wal/0002.wal.new", "snapshots/1.new"):
+        (tmp_path / name).write_bytes(b"unfinished")
+    opened(tmp_path).close()
+    assert not list(tmp_path.rglob("*.new"))
+
+
+def test_a_refusal_changes_nothing(tmp_path: Path) -> None:
+    """So that the damage can be examined."""
+    folder = opened(tmp_path)
+    folder.append(entry(1))
+    asyncio.run(folder.sync())
+    folder.close()
+    path = tmp_path / "wal" / "0001.wal"
+    path.write_bytes(path.read_bytes()[:-1])
+    before = contents(tmp_path)
+    with pytest.raises(DiskError, match="is damaged"):
+        opened(tmp_path)
+    assert contents(tmp_path) == before
+
+
+def contents(path: Path) -> dict[Path, bytes]:
+    return {file: file.read_bytes() for file in path.rglob("*") if file.is_file() and file.name != "lock"}

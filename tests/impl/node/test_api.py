@@ -1,0 +1,264 @@
+"""The library, by its public names: nodes with a counter, on real ports and disks."""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable
+from contextlib import asynccontextmanager, suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from raftimpl.node import (
+    ConfigurationError,
+    DiskError,
+    Limits,
+    Node,
+    OutcomeUnknownError,
+    Reason,
+    RemovedError,
+    RequestRefusedError,
+    StateMachineError,
+    Timing,
+    TlsFiles,
+)
+from raftproof.torture.processes.ports import free_ports
+from tests.impl.node.transport.test_tls import certificates
+
+__all__ = ["certificates"]
+
+TIMING = Timing(heartbeat_interval=0.02, election_timeout=0.3, request_timeout=30)
+LIMITS = Limits(snapshot_entries=10, catch_up_entries=2)
+
+
+@dataclass
+class Add:
+    amount: int
+
+    def __post_init__(self) -> None:
+        if self.amount == 0:
+            raise ValueError("nothing to add")
+
+
+class Counter:
+    def __init__(self) -> None:
+        self.value = 0
+
+    def apply(self, command: Add) -> int:
+        self.value += command.amount
+        return self.value
+
+    def snapshot(self) -> bytes:
+        return b"%d" % self.value
+
+    def restore(self, snapshot: bytes) -> None:
+        self.value = int(snapshot)
+
+
+class Superstitious(Counter):
+    def apply(self, command: Add) -> int:
+        if super().apply(command) == 13:
+            raise ArithmeticError("bad luck")
+        return self.value
+
+
+class Cluster(dict[str, Node[Counter]]):
+    """The running nodes by name. a, b and c are the first members."""
+
+    def __init__(self, folder: Path, names: str, scheme: str) -> None:
+        self.folder = folder
+        self.urls = {name: f"{scheme}://127.0.0.1:{port}" for name, port in zip("abcde", free_ports(5), strict=True)}
+        self.peers = {name: self.urls[name] for name in names}
+
+    async def start(self, name: str, machine: Any = Counter, **options: Any) -> Node[Counter]:
+        peers = self.peers | {name: self.urls[name]}
+        options = {"timing": TIMING, "limits": LIMITS, "join": name not in self.peers} | options
+        self[name] = await Node.start(machine, name, peers, self.folder / name, **options)
+        return self[name]
+
+    async def leader(self) -> Node[Counter]:
+        await until(lambda: any(node.leadership.is_leader for node in self.values()))
+        return next(node for node in self.values() if node.leadership.is_leader)
+
+
+@asynccontextmanager
+async def cluster_in(folder: Path, names: str = "abc", scheme: str = "http") -> AsyncIterator[Cluster]:
+    cluster = Cluster(folder, names, scheme)
+    try:
+        async with asyncio.timeout(120):
+            yield cluster
+    finally:
+        await asyncio.gather(*(node.stop(transfer=False) for node in cluster.values()), return_exceptions=True)
+
+
+async def until(condition: Callable[[], object]) -> None:
+    while not condition():
+        await asyncio.sleep(0.01)
+
+
+def with_cluster(names: str = "abc") -> Callable[[Any], Callable[[Path], None]]:
+    """Run a coroutine as a test, with a cluster whose nodes have not started."""
+
+    def as_test(test: Any) -> Callable[[Path], None]:
+        async def main(folder: Path) -> None:
+            async with cluster_in(folder, names) as cluster:
+                await test(cluster)
+
+        return lambda tmp_path: asyncio.run(main(tmp_path))
+
+    return as_test
+
+
+@with_cluster()
+async def test_a_counter_survives_restarts_and_reaches_a_late_node_by_a_snapshot(cluster: Cluster) -> None:
+    for name in "ab":
+        await cluster.start(name)
+    assert [await cluster["ab"[number % 2]].propose(Add(1)) for number in range(50)] == list(range(1, 51))
+    await cluster.start("c")
+    await cluster["b"].stop()
+    await cluster.start("b")
+    assert [(await node.read()).value for node in cluster.values()] == [50, 50, 50]
+    results = await asyncio.gather(*(node.propose(Add(1)) for node in cluster.values() for _ in range(100)))
+    assert sorted(results) == list(range(51, 351))
+
+
+@with_cluster("a")
+async def test_an_invalid_command_is_refused_and_blocks_no_other(cluster: Cluster) -> None:
+    node = await cluster.start("a")
+    nothing = Add(1)
+    nothing.amount = 0
+    for command in (1, "one", None, object(), Add("1"), Add(2**70), {"amount": 1}, nothing):
+        with pytest.raises(RequestRefusedError) as raised:
+            await node.propose(command)
+        assert raised.value.reason is Reason.INVALID_COMMAND
+    assert "nothing to add" in str(raised.value)
+    assert await node.propose(Add(1)) == 1
+
+
+@with_cluster("a")
+async def test_an_exception_in_apply_stops_the_node_and_loses_nothing(cluster: Cluster) -> None:
+    node = await cluster.start("a", Superstitious)
+    for _ in range(12):
+        await node.propose(Add(1))
+    told = r"Superstitious has failed to apply Add\(amount=1\) in entry \d+: ArithmeticError: bad luck"
+    with pytest.raises(OutcomeUnknownError, match=told):
+        await node.propose(Add(1))
+    with pytest.raises(StateMachineError, match=told):
+        await node.wait_stopped()
+    with pytest.raises(RequestRefusedError, match=told):
+        await node.read()
+    with pytest.raises(StateMachineError, match=told):
+        await cluster.start("a", Superstitious)
+    assert (await (await cluster.start("a")).read()).value == 13
+
+
+@with_cluster("a")
+async def test_an_older_machine_does_not_skip_a_command(cluster: Cluster) -> None:
+    class OfText(Counter):
+        def apply(self, command: str) -> int:
+            return 0
+
+    async with await cluster.start("a") as node:
+        await node.propose(Add(1))
+    with pytest.raises(StateMachineError, match="a command that this version of OfText does not know"):
+        await cluster.start("a", OfText)
+
+
+@with_cluster()
+async def test_a_leader_that_stops_hands_over_and_watchers_see_it(cluster: Cluster) -> None:
+    for name in "abc":
+        await cluster.start(name)
+    await cluster["a"].propose(Add(1))
+    old = await cluster.leader()
+    watcher = next(node for node in cluster.values() if node is not old)
+    await watcher.read()
+    changes = watcher.watch_leadership()
+    first = await anext(changes)
+    await old.stop()
+    async for term, leader, _ in changes:
+        if leader not in (None, old.configuration.me):
+            assert term > first.term
+            await watcher.stop(transfer=False)
+
+
+@with_cluster()
+async def test_two_voters_are_replaced_in_one_request(cluster: Cluster) -> None:
+    for name in "abc":
+        await cluster.start(name)
+    node = cluster["a"]
+    await node.propose(Add(5))
+    for name in "de":
+        added = await node.add_member(cluster.urls[name], learner=True)
+        with pytest.raises(RequestRefusedError, match="has not caught up"):
+            await node.change_voters(add=[added.id], remove=["b"])
+        await cluster.start(name)
+    await until(lambda: {member.name for member in node.members()} == set("abcde"))
+    with pytest.raises(RequestRefusedError, match="not a voter"):
+        await node.change_voters(remove=["d"])
+    while any(member.is_learner for member in node.members()):
+        with suppress(RequestRefusedError):  # on a busy machine, a learner may seem to be behind
+            await node.change_voters(add=["d", "e"], remove=["b", "c"])
+    assert {member.name for member in node.members()} == set("ade")
+    for name in "bc":
+        with pytest.raises(RemovedError):
+            await cluster[name].wait_stopped()
+    await node.stop()
+    assert await cluster["d"].propose(Add(1)) == 6
+
+
+def test_nodes_talk_with_tls(tmp_path: Path, certificates: Path) -> None:
+    async def main() -> None:
+        async with cluster_in(tmp_path, "ab", "https") as cluster:
+            for name in "ab":
+                await cluster.start(
+                    name, tls=TlsFiles(*(certificates / file for file in ("server.crt", "server.key", "ca.crt")))
+                )
+            assert await cluster["a"].propose(Add(2)) == 2
+
+    asyncio.run(main())
+
+
+class Asynchronous(Counter):
+    async def apply(self, command: Add) -> int:
+        return 0
+
+
+class OfObjects(Counter):
+    def apply(self, command: Add | dict[str, int]) -> int:
+        return 0
+
+
+WRONG_STARTS = [
+    ({"machine": Counter()}, "expected its class, not an instance"),
+    ({"machine": dict}, "dict is no state machine: expected a method apply"),
+    ({"machine": Asynchronous}, "without async"),
+    ({"machine": OfObjects}, "of a type that msgspec can decode"),
+    ({"name": "z"}, "invalid name 'z': expected one of the peers, a"),
+    ({"peers": ["a"]}, "expected URLs by name"),
+    ({"peers": {"a": "localhost:1"}}, "invalid URL of a 'localhost:1': expected http://host:port"),
+    ({"peers": {"a": "https://localhost:1"}}, "expected http, because tls is None"),
+    ({"peers": {"a": "http://localhost:1", "b": "http://localhost:1"}}, "occurs twice"),
+    ({"peers": {"a": "https://localhost:1"}, "tls": TlsFiles(Path("no.pem"), Path("no.key"))}, "No such file"),
+    ({"timing": Timing(heartbeat_interval=0)}, "invalid heartbeat_interval 0"),
+    ({"limits": Limits(batch_bytes=1 << 30)}, "invalid batch_bytes"),
+]
+
+
+@pytest.mark.parametrize(("wrong", "text"), WRONG_STARTS)
+def test_a_wrong_start_is_explained_and_creates_nothing(tmp_path: Path, wrong: dict[str, Any], text: str) -> None:
+    arguments = {"machine": Counter, "name": "a", "peers": {"a": "http://localhost:1"}, "data_dir": tmp_path / "a"}
+    with pytest.raises(ConfigurationError) as raised:
+        asyncio.run(Node.start(**arguments | wrong))
+    assert text in str(raised.value)
+    assert list(tmp_path.iterdir()) == []
+
+
+@with_cluster("a")
+async def test_a_folder_and_a_port_have_one_owner(cluster: Cluster) -> None:
+    await cluster.start("a")
+    with pytest.raises(DiskError, match="is in use"):
+        await cluster.start("a")
+    with pytest.raises(ConfigurationError, match="belongs to a, not b"):
+        await Node.start(Counter, "b", {"b": cluster.urls["b"]}, cluster.folder / "a")
+    with pytest.raises(ConfigurationError, match="cannot listen"):
+        await Node.start(Counter, "b", {"b": cluster.urls["a"]}, cluster.folder / "b")

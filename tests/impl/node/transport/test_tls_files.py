@@ -1,0 +1,97 @@
+"""Errors and warnings for unusable TLS files when a server starts."""
+
+import json
+import shutil
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from raftimpl.node.transport import tls
+from raftimpl.server.config.options import ServerConfiguration, configuration_of, options_of
+from raftproof.cli.main import main
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    """Make certificates of two servers, the second one's out of date, and invalid files."""
+    openssl = shutil.which("openssl")
+    if openssl is None:
+        pytest.skip("openssl is not installed")
+    folder = tmp_path_factory.mktemp("certificates")
+
+    def make(*arguments: str) -> None:
+        subprocess.run([openssl, *arguments], cwd=folder, check=True, capture_output=True)
+
+    ec = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+    make("req", "-x509", *ec, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=ca")
+    for name, days in (("server", "2"), ("old", "-1")):
+        make("req", *ec, "-keyout", f"{name}.key", "-out", f"{name}.csr", "-subj", f"/CN={name}")
+        make("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial",
+             "-days", days, "-out", f"{name}.crt")  # fmt: skip
+    make("ec", "-aes256", "-passout", "pass:secret", "-in", "server.key", "-out", "locked.key")
+    (folder / "empty").touch()
+    (folder / "text").write_text("nothing of the kind\n")
+    return folder
+
+
+BAD_FILES: list[tuple[str, str, str, str, str]] = [
+    ("", "server.crt", "old.key", "", "--key-file {}/old.key: the key does not match --cert-file {}/"),
+    ("", "server.crt", "locked.key", "", "--key-file {}/locked.key: expected the key of --cert-file {}/server.crt"),
+    ("", "server.crt", "text", "", "--key-file {}/text: expected the key of --cert-file {}/server.crt"),
+    ("", "empty", "server.key", "", "--cert-file {}/empty: expected certificates in PEM"),
+    ("", "server.crt", "server.key", "text", "--trusted-ca-file {}/text: expected certificates"),
+    ("peer-", "server.crt", "old.key", "", "--peer-key-file {}/old.key: the key does not match"),
+    ("peer-", "text", "server.key", "", "--peer-cert-file {}/text: expected certificates in PEM"),
+    ("peer-", "server.crt", "server.key", "empty", "--peer-trusted-ca-file {}/empty: expected certificates"),
+]  # fmt: skip
+
+
+@pytest.mark.parametrize(("prefix", "cert", "key", "trusted_ca", "text"), BAD_FILES)
+def test_the_error_for_unusable_tls_files_contains_the_option(
+    folder: Path,
+    tmp_path: Path,
+    capfd: pytest.CaptureFixture[str],
+    prefix: str,
+    cert: str,
+    key: str,
+    trusted_ca: str,
+    text: str,
+) -> None:
+    whose = "peer" if prefix else "client"
+    arguments = ["--data-dir", str(tmp_path / "data"), f"--listen-{whose}-urls", "https://127.0.0.1:1"]
+    for option, name in (("cert", cert), ("key", key), ("trusted-ca", trusted_ca)):
+        arguments += [f"--{prefix}{option}-file", str(folder / name)] if name else []
+    assert main(["serve", *arguments]) == 2
+    [line] = capfd.readouterr().err.splitlines()
+    assert json.loads(line)["msg"].startswith(text.format(folder, folder))
+    assert not (tmp_path / "data").exists()
+
+
+def test_the_error_for_an_unreadable_file_contains_its_name(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    def refuse(path: Path) -> bytes:
+        raise PermissionError(13, "Permission denied", str(path))
+
+    monkeypatch.setattr(Path, "read_bytes", refuse)
+    with pytest.raises(tls.ConfigurationError, match=f"--peer-cert-file {folder}/server.crt: Permission denied"):
+        configured(folder, "server").check_tls_files()
+
+
+def test_an_expired_certificate_causes_a_warning(folder: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    cert = str(folder / "old.crt")
+    key = str(folder / "old.key")
+    tls_options = ["--cert-file", cert, "--key-file", key, "--listen-client-urls", "https://127.0.0.1:1"]
+    assert main(["serve", *tls_options, "--data-dir", "/proc/x"]) == 2
+    warning, error = map(json.loads, capfd.readouterr().err.splitlines())
+    assert warning["level"] == "warning"
+    assert warning["msg"] == (f"--cert-file {cert}: the certificate has expired, so clients may refuse to connect")
+    assert "/proc/x" in error["msg"]
+    assert configured(folder, "server").check_tls_files() == []
+
+
+def configured(folder: Path, name: str) -> ServerConfiguration:
+    """Return the configuration of a server with this peer certificate."""
+    cert = str(folder / f"{name}.crt")
+    key = str(folder / f"{name}.key")
+    given = {"peer-cert-file": cert, "peer-key-file": key, "listen-peer-urls": "https://127.0.0.1:1"}
+    return configuration_of(options_of(given, "the options"))
