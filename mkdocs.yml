@@ -61,6 +61,7 @@ nav:
       - Check larger bounds: guides/large.md
       - Count failures: guides/fault-tolerance.md
       - Prove your rules: guides/prove-rules.md
+      - How many servers, and where?: guides/placement.md
       - Prove a quorum rule: guides/quorums.md
       - Test another Raft, step by step: guides/lockstep.md
       - Test a Raft with threads: guides/threads.md

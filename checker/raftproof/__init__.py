@@ -70,7 +70,17 @@ if TYPE_CHECKING:
         recoverable,
         sometimes,
     )
-    from raftproof.prove import check_quorum_rule, check_weights, prove_code, prove_quorums, prove_raft
+    from raftproof.prove import (
+        Deployment,
+        check_deployment,
+        check_quorum_rule,
+        plan_change,
+        prove_code,
+        prove_quorums,
+        prove_raft,
+        read_zones,
+        smallest_deployment,
+    )
     from raftproof.report import assert_holds, describe
     from raftproof.report.web import explorer, html_report
 
@@ -80,6 +90,7 @@ __all__ = [
     "START",
     "Counterexample",
     "Deliver",
+    "Deployment",
     "Faults",
     "FormatError",
     "Judgement",
@@ -106,8 +117,8 @@ __all__ = [
     "always_step",
     "assert_holds",
     "check",
+    "check_deployment",
     "check_quorum_rule",
-    "check_weights",
     "describe",
     "eventually",
     "explorer",
@@ -119,13 +130,16 @@ __all__ = [
     "judge_trace",
     "leads_to",
     "no_deadlock",
+    "plan_change",
     "prove_code",
     "prove_quorums",
     "prove_raft",
+    "read_zones",
     "recoverable",
     "replay_lockstep",
     "scripted",
     "simulate",
+    "smallest_deployment",
     "sometimes",
     "state_graph",
 ]

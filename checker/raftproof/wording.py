@@ -1,8 +1,20 @@
 """Wording that all packages share."""
 
+from collections.abc import Sequence
+
 
 def counted(number: int, noun: str, plural: str | None = None) -> str:
     """Return a number with its noun, such as "1 state" or "1,024 states". The plural defaults to the noun with "s"."""
     if number == 1:
         return f"1 {noun}"
     return f"{number:,} {plural or noun + 's'}"
+
+
+def listed(items: Sequence[str], last: str = "and") -> str:
+    """Return items as a part of a sentence, such as "a, b and c"."""
+    return f" {last} ".join(filter(None, (", ".join(items[:-1]), *items[-1:])))
+
+
+def sentence(clause: str) -> str:
+    """Return a clause with a capital letter and a full stop."""
+    return clause and f"{clause[0].upper()}{clause[1:]}."

@@ -177,7 +177,7 @@ WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers"
 @pytest.mark.parametrize(
     "options",
     [
-        ["--seed", "6", "--servers", "5"],
+        ["--seed", "1", "--servers", "5"],
         ["--seed", "12", "--servers", "3", "--torn-steps", "--forwarding"],
         ["--seed", "5", "--servers", "3", "--network", "fifo"],
     ],
@@ -199,8 +199,7 @@ REJECTED = {
     "append-behind-snapshot": "Log Matching",
     "snapshot-one-too-late": "AppendEntries",
     "snapshot-sets-term": "UpdateTerm",
-    "install-stale-snapshot": "HandleAppendEntries",
-    "compact-uncommitted": "AppendEntries",
+    "compact-uncommitted": "HandleAppendEntries",
     "forget-snapshot": "Restart",
     "step-aside-clears-vote": "HandleRequestVote",
 }

@@ -48,7 +48,9 @@ def examples(path: Path) -> list[re.Match[str]]:
     return [block for block in found if not (block["note"] or "").startswith(("not run:", "tested in"))]
 
 
-@pytest.mark.thorough(but=["[README]", "[check]", "[run]", "[job-queue]", "[judge]", "[protocols]", "[stories]"])
+@pytest.mark.thorough(
+    but=["[README]", "[check]", "[run]", "[job-queue]", "[judge]", "[protocols]", "[placement]", "[stories]"]
+)
 @pytest.mark.parametrize("path", [path for path in DOCUMENTS if examples(path)], ids=lambda path: path.stem)
 def test_examples_print_what_is_shown(
     path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
@@ -83,8 +85,17 @@ def test_examples_print_what_is_shown(
             renewed = renewed.replace(before + shown, before + renew(shown, out))
     if renewed != text:
         path.write_text(renewed, encoding="utf-8")
+    compare_drawn(tmp_path, request.config.getoption("--rewrite"))
     if path.stem == "check":
         compare_picture(tmp_path / "found", request.config.getoption("--rewrite"))
+
+
+def compare_drawn(folder: Path, rewrite: bool) -> None:
+    """Check that the pictures of a document are those that its commands draw."""
+    for picture in folder.glob("*.svg"):
+        if rewrite:
+            shutil.copy(picture, PICTURES)
+        assert picture.read_bytes() == (PICTURES / picture.name).read_bytes()
 
 
 def compare_picture(folder: Path, rewrite: bool) -> None:

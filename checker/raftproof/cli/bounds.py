@@ -41,6 +41,10 @@ BOUND_OPTIONS = {
     "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),
     "batch": FEATURES.option("N", "Maximum number of entries in one AppendEntries."),
     "batch_bytes": FEATURES.option("N", "Maximum size of the commands in one AppendEntries. A command has 2 bytes."),
+    "election_rule": FEATURES.option("RULE", "Other quorums for elections, as in `raftproof prove quorum`."),
+    "commit_rule": FEATURES.option(
+        "RULE", "Other quorums for commits. Both leave out the properties about majorities."
+    ),
     "network": NETWORK.option(
         "NAME", "duplicating (may repeat, reorder and lose messages), unordered (may reorder them), or fifo."
     ),

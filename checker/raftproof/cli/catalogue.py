@@ -34,7 +34,10 @@ USES = {
         Command("fault-tolerance", "fault_tolerance.fault_tolerance", "Count the failures that a cluster survives"),
     ),
     "Prove Raft for clusters of every size": (
-        Command("prove", "prove.prove", "Prove safety and the quorum theorems, or check your quorum rule"),
+        Command("prove", "prove.prove", "Prove the specification and the code safe"),
+        Command(
+            "prove quorum", "prove_quorum.prove_quorum", "Prove your quorums, or which failures your zones survive"
+        ),
         Command("spec", "spec.spec", "Print the specification as text or TLA+"),
     ),
     "Judge another implementation": (

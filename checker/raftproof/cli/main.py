@@ -87,6 +87,8 @@ def dispatch(arguments: list[str]) -> int:
         typer.echo(group_help(group) if group else program_help())
         # A script with an empty variable in place of the command must not read "holds".
         return SUCCESS if arguments else USAGE_ERROR
+    if group is None and (subcommand := COMMANDS.get(" ".join(arguments[:2]))) and len(arguments) > 1:
+        return run_command(subcommand, arguments[2:])
     return run_command(find_command(group, arguments[0]), arguments[1:])
 
 

@@ -1,28 +1,45 @@
-"""Z3 proofs for every cluster size: quorums, custom quorum rules, the safety of Raft, and the core's code.
+"""Proofs: quorums and deployments, the safety of Raft for every cluster size, and the core's code.
 
 `quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
 `code` proves that the Python code refines that specification. `export` prints it as Markdown or TLA+.
 """
 
 from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code
+from raftproof.prove.quorum.deployments import Deployment, read_zones
+from raftproof.prove.quorum.plans import PlanResult, plan_change
 from raftproof.prove.quorum.rules import DisjointQuorums, RuleResult, check_quorum_rule
+from raftproof.prove.quorum.search import Loss
+from raftproof.prove.quorum.smallest import SmallestResult, smallest_deployment
+from raftproof.prove.quorum.survival import DeploymentResult, check_deployment
+from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of, at_least, majority_of
 from raftproof.prove.quorum.theorems import prove_quorums
-from raftproof.prove.quorum.weights import WeightsResult, check_weights
 from raftproof.prove.results import Outcome, verdict_of
 from raftproof.prove.safety.induction import SafetyProof, prove_raft
 
 __all__ = [
     "CodeOptions",
     "CodeProof",
+    "Deployment",
+    "DeploymentResult",
     "DisjointQuorums",
+    "Loss",
     "Outcome",
+    "PlanResult",
+    "QuorumSystem",
     "RuleResult",
     "SafetyProof",
-    "WeightsResult",
+    "SmallestResult",
+    "all_of",
+    "any_of",
+    "at_least",
+    "check_deployment",
     "check_quorum_rule",
-    "check_weights",
+    "majority_of",
+    "plan_change",
     "prove_code",
     "prove_quorums",
     "prove_raft",
+    "read_zones",
+    "smallest_deployment",
     "verdict_of",
 ]

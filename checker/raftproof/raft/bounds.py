@@ -10,6 +10,7 @@ To add a bound:
 5. Give it an effect: `process.py` offers the inputs of a server, and `system.py` counts and limits events (LIMITED_BY).
 """
 
+import shlex
 from collections.abc import Iterator
 from dataclasses import dataclass, field, fields
 from typing import Any
@@ -19,6 +20,7 @@ import msgspec
 from raftimpl.core.raft import MAX_APPEND_BYTES, MAX_SERVERS, Raft
 from raftproof.errors import UsageError
 from raftproof.model import Network
+from raftproof.raft.own_quorums import names_servers, require_rules, with_quorums
 from raftproof.wording import counted
 
 
@@ -48,6 +50,8 @@ class Bounds:
         saved_commits: A server may also restart with any commit index that it had before.
         batch: The maximum number of entries in one AppendEntries.
         batch_bytes: The maximum number of bytes in their commands.
+        election_rule: The quorums for elections, instead of majorities: a formula in n, or an expression over servers.
+        commit_rule: The same for commits. With either, the properties that count majorities are left out.
         network: The faults that messages may have.
         lossy: Whether an unordered or fifo network may lose messages.
         candidates: For some terms, the only server that may start an election.
@@ -80,6 +84,8 @@ class Bounds:
     saved_commits: bool = False
     batch: int = 8
     batch_bytes: int = MAX_APPEND_BYTES
+    election_rule: str | None = None
+    commit_rule: str | None = None
     network: Network = Network.DUPLICATING
     lossy: bool = True
     candidates: dict[int, int] = field(default_factory=dict)
@@ -88,6 +94,7 @@ class Bounds:
     def __post_init__(self) -> None:
         for fault in (*number_faults(self), *choice_faults(self), *server_faults(self)):
             raise UsageError(fault)
+        require_rules(self.election_rule, self.commit_rule, servers=self.all_servers)
 
     @property
     def all_servers(self) -> int:
@@ -95,14 +102,22 @@ class Bounds:
         return self.servers + self.spares
 
     @property
+    def has_own_quorums(self) -> bool:
+        """Whether a rule replaces majorities."""
+        return self.election_rule is not None or self.commit_rule is not None
+
+    @property
     def is_symmetric(self) -> bool:
         """Whether the bounds treat all servers alike; torn steps do not, as they order messages."""
-        return not (self.candidates or self.cut or self.torn_steps)
+        has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
+        return not (self.candidates or self.cut or self.torn_steps or has_names)
 
     def raft(self, variant: type[Raft] = Raft) -> Raft:
         """Return the protocol for this cluster, perhaps with other rules. Raises UsageError if they refuse it."""
         # A running cluster knows no spares in advance. Several are declared, so that they can join in any order.
         spares = self.spares if self.spares > 1 else 0
+        if self.has_own_quorums:
+            variant = with_quorums(variant, self.election_rule, self.commit_rule, self.all_servers)
         try:
             return variant(self.servers, self.batch, self.batch_bytes, spares=spares, pre_vote=self.pre_vote)
         except Exception as error:
@@ -130,6 +145,8 @@ class Bounds:
             "servers become learners" if self.learners else "",
             "joint consensus" if self.joint else "",
             "PreVote and stickiness" if self.pre_vote else "",
+            f"election quorums of {self.election_rule}" if self.election_rule else "",
+            f"commit quorums of {self.commit_rule}" if self.commit_rule else "",
             "clients ask any server" if self.forwarding else "",
             f"at most {counted(self.batch, 'entry', 'entries')} a message",
             f"at most {counted(self.batch_bytes, 'byte')} a message" if self.batch_bytes < MAX_APPEND_BYTES else "",
@@ -243,7 +260,7 @@ def option_text(name: str, value: Any) -> str:
             return f"--{name} " + ",".join(f"{one}-{other}" for one, other in value)
         case Network():
             return f"--{name} {value.value}"
-    return f"--{name} {value}"
+    return f"--{name} {shlex.quote(str(value))}"
 
 
 def number_faults(bounds: Bounds) -> Iterator[str]:

@@ -1,6 +1,7 @@
 """A narration as an SVG file: the sequence diagram, a sentence beside each step, and the logs at the end."""
 
 import textwrap
+from collections.abc import Sequence
 from html import escape
 
 from raftproof.report.drawing import PALETTE, Diagram, Theme, definitions, term_class
@@ -34,7 +35,12 @@ def svg(narration: Narration, theme: Theme | None = None) -> str:
             background, and follows the reader's setting.
     """
     sheet = Sheet(narration)
-    size = f'width="{sheet.width}" height="{sheet.height}" viewBox="0 0 {sheet.width} {sheet.height}"'
+    return svg_file(printable(narration.title), sheet.width, sheet.height, [definitions(), *sheet.elements], theme)
+
+
+def svg_file(title: str, width: int, height: int, elements: Sequence[str], theme: Theme | None = None) -> str:
+    """Return elements as a file, with the colours of PALETTE. Sizes are in pixels; `theme` is as in `svg`."""
+    size = f'width="{width}" height="{height}" viewBox="0 0 {width} {height}"'
     if theme is None:
         style = f"{colour_rules('light')} @media (prefers-color-scheme: dark) {{ {colour_rules('dark')} }}"
         background = ['<rect class="paper" width="100%" height="100%" fill="currentColor"/>']
@@ -43,11 +49,10 @@ def svg(narration: Narration, theme: Theme | None = None) -> str:
         background = []
     lines = [
         f'<svg xmlns="http://www.w3.org/2000/svg" {size} font-family="{FONT}" font-size="15" role="img">',
-        f"<title>{escape(printable(narration.title))}</title>",
+        f"<title>{escape(title)}</title>",
         f"<style>{style}</style>",
-        definitions(),
         *background,
-        *sheet.elements,
+        *elements,
         "</svg>",
     ]
     return "\n".join(lines) + "\n"

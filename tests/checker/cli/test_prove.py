@@ -24,8 +24,8 @@ def document(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[
     return code, json.loads(out)
 
 
-@pytest.mark.thorough(but=["what2"])
-@pytest.mark.parametrize("what", [[], ["quorum"], ["quorum", "--cold"], ["raft"]])
+@pytest.mark.thorough(but=["what1"])
+@pytest.mark.parametrize("what", [[], ["quorum"], ["raft", "--cold"], ["raft"]])
 def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(what, capsys)
     assert code == 0
@@ -35,7 +35,7 @@ def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> No
     assert not any(line.startswith(("✗", "?")) for line in lines)
     says = (
         "Assumed: quorums at most one configuration change apart share a server"
-        if what == ["raft"]
+        if "raft" in what
         else "✓  Any two quorums share a server"
     )
     assert any(line.startswith(says) for line in lines)
@@ -100,14 +100,10 @@ def test_json_in_a_file_leaves_the_text(tmp_path: Path, capsys: pytest.CaptureFi
         (["--election-rule", "1", "--commit-rule", "n"], 1, ["REFUTED", "✗ Any two election quorums share a server"]),
         (["--commit-rule", "(n+1)//2"], 1, ["REFUTED", "{s0} and {s1} (after s1 has joined) are disjoint"]),
         (["--commit-rule", "n // 2"], 1, ["REFUTED", "✓ Any two election quorums share a server"]),
-        (["--weights", "3,1,1,1"], 0, ["PROVED", "{s0, s1}, {s0, s2}, {s0, s3}.", "It survives 0 failures"]),
+        (["--weights", "3,1,1,1"], 0, ["PROVED", "But it does not survive the loss of a server", "no: s0"]),
         (["--weights", "2, 2,1", "--rule", "n // 2"], 1, ["REFUTED", "{s0} and {s1} are disjoint"]),
-        (["--weights", "2,1", "--rule", "n + 1"], 4, ["VACUOUS", "there is none"]),
-        (
-            ["--weights", "1,1,1", "--election-rule", "n"],
-            0,
-            ["An election quorum has at least weight 3", "A commit quorum"],
-        ),
+        (["--weights", "2,1", "--rule", "n + 1"], 4, ["VACUOUS", "never"]),
+        (["--weights", "1,1,1", "--election-rule", "n"], 0, ["election quorum  all(s0, s1, s2)"]),
     ],
 )
 def test_your_own_rule(options: list[str], expected: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
@@ -132,8 +128,7 @@ def test_what_z3_does_not_know(capsys: pytest.CaptureFixture[str], monkeypatch: 
     ("arguments", "says"),
     [
         (["everything"], "unknown proof 'everything': expected one of all, quorum"),
-        (["--rule", "n"], "--rule is about quorums alone: raftproof prove quorum --rule ..."),
-        (["all", "--weights", "1,2"], "--weights is about quorums alone"),
+        (["all", "--weights", "1,2"], "unknown option '--weights'"),
         (["raft", "--mutant", "forget-log"], "--mutant is for the proof of code alone"),
         (["code", "--certificate", "x"], "--certificate is for the proof of raft alone"),
         (["code", "--mutant", "forget-lug"], "unknown mutant 'forget-lug'"),
@@ -142,17 +137,17 @@ def test_what_z3_does_not_know(capsys: pytest.CaptureFixture[str], monkeypatch: 
         (["code", "--seed", "-1"], "invalid --seed"),
         (["code", "--smtlib", "/dev/null/x"], "--smtlib"),
         (["quorum", "--rule", ""], "invalid rule '': expected an expression"),
-        (["quorum", "--rule", "__import__('os')"], ": expected an expression of n"),
+        (["quorum", "--rule", "__import__('os')"], "or a formula in n"),
         (["quorum", "--rule", "n / 2"], "write //, which rounds down"),
         (["quorum", "--rule", "n +"], "syntax error"),
         (["quorum", "--rule", "n // 0"], "invalid rule n // 0: it divides by zero for n = 1"),
         (["quorum", "--rule", "10 // (n - 3)"], "invalid rule 10 // (n - 3): it divides by zero for n = 3"),
-        (["quorum", "--rule", "n", "--commit-rule", "n"], "give --rule for both, or"),
+        (["quorum", "--rule", "n", "--commit-rule", "n"], "expected one rule for both, or"),
         (["quorum", "--weights", ""], "expected a list such as 3,1,1,1"),
         (["quorum", "--weights", "3,x"], "invalid --weights '3,x': expected a list such as 3,1,1,1"),
         (["quorum", "--weights", "-1,2"], "expected a list such as 3,1,1,1"),
         (["quorum", "--weights", "0,0"], "nobody has a vote"),
-        (["quorum", "--weights", ",".join("1" * 21)], "got 21 weights"),
+        (["quorum", "--weights", ",".join("1" * 101)], "expected 1 to 100 servers, got 101"),
         (["quorum", "--rule"], "requires an argument"),
         (["quorum", "--json", "/dev/null/x"], "cannot write"),
     ],
@@ -181,14 +176,14 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
         Outcome("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
         Outcome("Third", "Three.", "source", "inconclusive", 0.1),
     )
-    monkeypatch.setattr("raftproof.cli.commands.prove.prove_quorums", lambda: outcomes)
+    monkeypatch.setattr("raftproof.cli.commands.prove_quorum.prove_quorums", lambda: outcomes)
     code, out, _ = run(["quorum"], capsys)
     assert code == 1
-    assert out.splitlines()[-1] == "REFUTED: Second."
+    assert out.splitlines()[-2] == "REFUTED: Second."
     assert "→ indexes [0, 1]" in out
-    monkeypatch.setattr("raftproof.cli.commands.prove.prove_quorums", lambda: (outcomes[0], outcomes[2]))
+    monkeypatch.setattr("raftproof.cli.commands.prove_quorum.prove_quorums", lambda: (outcomes[0], outcomes[2]))
     code, out, _ = run(["quorum"], capsys)
-    assert (code, out.splitlines()[-1]) == (3, "INCONCLUSIVE: not proved: Third.")
+    assert (code, out.splitlines()[-2]) == (3, "INCONCLUSIVE: not proved: Third.")
 
 
 def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:

@@ -19,8 +19,6 @@ from raftproof.prove import (
     CodeOptions,
     CodeProof,
     Outcome,
-    check_quorum_rule,
-    check_weights,
     prove_code,
     prove_quorums,
     prove_raft,
@@ -28,26 +26,16 @@ from raftproof.prove import (
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_document, load_certificate
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.report.commands.json_text import json_text
-from raftproof.report.commands.proofs import code_report, rule_report, theorems_report, weights_report
+from raftproof.report.commands.proofs import code_report, theorems_report
 from raftproof.tasks import LocalTasks, Tasks, tasks_on
 
 SUBJECTS = ("all", "quorum", "raft", "code")
 MAX_WORKERS = 256
 MAX_SEED = 2**31 - 1
 
-QUORUMS = o.OptionGroup("Your own quorums (with `prove quorum`)")
 CODE = o.OptionGroup("The code (with `prove code`)")
 STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
 
-RULE = QUORUMS.option("FORMULA", "Quorum size for elections and commits, from the cluster size n, such as n // 2 + 1.")
-ELECTION_RULE = QUORUMS.option("FORMULA", "Quorum size for elections. [default: a majority]")
-COMMIT_RULE = QUORUMS.option("FORMULA", "Quorum size for commits. [default: a majority]")
-WEIGHTS = QUORUMS.option(
-    "W,W,...",
-    "Weights of the servers of one cluster. A quorum has more than half of the total weight, or the weight that a "
-    "rule returns for the total weight n.",
-)
-FIXED_MEMBERS = QUORUMS.flag("Assume that members never change.", "--fixed-members")
 WORKERS = CODE.option("N", "Number of processes. [default: one for each core]")
 SEED = CODE.option("N", "Random seed of the solver. [default: 0]")
 COMPARE = CODE.flag("Test the prover: run an example of each path on CPython, too.", "--compare")
@@ -63,11 +51,6 @@ def prove(
     ] = "all",
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
-    rule: Annotated[str | None, RULE] = None,
-    election_rule: Annotated[str | None, ELECTION_RULE] = None,
-    commit_rule: Annotated[str | None, COMMIT_RULE] = None,
-    weights: Annotated[str | None, WEIGHTS] = None,
-    fixed_members: Annotated[bool, FIXED_MEMBERS] = False,
     workers: Annotated[int | None, WORKERS] = None,
     seed: Annotated[int | None, SEED] = None,
     compare: Annotated[bool, COMPARE] = False,
@@ -78,7 +61,7 @@ def prove(
     ray: o.RayOption = None,
     json: o.JsonOption = None,
 ) -> int:
-    """Prove theorems for clusters of every size, or check a quorum rule.
+    """Prove theorems for clusters of every size.
 
     `prove code` proves the Python source of the core, or of your rules: for every state and input, a step is a sequence
     of the specification's actions, raises nothing, writes to disk first, and applies the committed entries in order.
@@ -89,35 +72,23 @@ def prove(
     still checks every query.
 
     `prove quorum` proves the theorems about the quorum functions that the implementation calls: any two quorums share a
-    server, 2k+1 servers survive k failures, and others.
-
-    With a rule of your own, it checks that rule instead. A rule is arithmetic in n, the number of servers: + - * // %,
-    parentheses, whole numbers, min, max, and 'a if n > 3 else b'. It is proved for every n >= 1, or refuted by two
-    disjoint quorums in the smallest such cluster. Any two election quorums must overlap (a term has one leader), and
-    any election quorum with any commit quorum (a new leader has all committed entries). Without --fixed-members, they
-    must also overlap between n and n + 1 servers.
+    server, 2k+1 servers survive k failures, and others. It also checks your own quorums and deployments: see
+    `raftproof prove quorum -h`.
 
     Exit codes:
       0  proved
       1  refuted: the report has a counterexample
       2  invalid options
       3  inconclusive: Z3 gave up, the code uses unsupported Python, or Ctrl-C
-      4  vacuous: safe only because there never is a quorum
 
     Examples:
       raftproof prove
       raftproof prove code --rules my_rules:MyRaft
       raftproof prove code --mutant half-rounded-up
       raftproof prove raft --cold
-      raftproof prove quorum --rule "(2*n)//3 + 1"
-      raftproof prove quorum --election-rule "n - n // 4" --commit-rule "n // 4 + 1" --fixed-members
-      raftproof prove quorum --weights 3,1,1,1
     """
     subject = o.one_of("proof", subject, SUBJECTS)
-    own_quorums = {"--rule": rule, "--election-rule": election_rule, "--commit-rule": commit_rule, "--weights": weights}
-    given = [option for option, value in own_quorums.items() if value is not None]
     of_code = {"--rules": rules, "--mutant": mutant, "--workers": workers, "--seed": seed, "--smtlib": smtlib}
-    refuse_conflicts(subject, given, ray)
     refuse_ignored(subject, "code", of_code | {"--compare": compare or None})
     refuse_ignored(subject, "raft", {"--certificate": certificate, "--write-certificate": write_certificate})
     require_valid_numbers(workers, seed, ray)
@@ -125,41 +96,22 @@ def prove(
     variant_named(variant)
     require_writable(json, write_certificate)
     require_folder(smtlib, "--smtlib")
-    if weights is not None:
-        weighted = check_weights(o.parse_weights(weights), rule, election_rule=election_rule, commit_rule=commit_rule)
-        report = weights_report(weighted)
-    elif given:
-        result = check_quorum_rule(
-            rule, election_rule=election_rule, commit_rule=commit_rule, fixed_members=fixed_members
-        )
-        report = rule_report(result)
-    else:
-        outcomes: list[Outcome] = []
-        if subject in ("all", "quorum"):
-            outcomes += prove_quorums()
-        with tasks_on(ray, partial(code_of, variant)) as tasks:
-            if subject in ("all", "raft"):
-                stored = None if cold else certificate or BUILT_IN_CERTIFICATE
-                outcomes += prove_safety(stored, write_certificate, tasks if ray else None)
-            if subject in ("all", "code"):
-                options = CodeOptions(seed or 0, compare, smtlib and smtlib.absolute())
-                proof = prove_rules(variant, options, tasks if ray else LocalTasks(workers or available_cores()))
-                report = code_report(subject, outcomes, proof, variant)
-            else:
-                report = theorems_report(subject, outcomes)
+    outcomes: list[Outcome] = []
+    if subject in ("all", "quorum"):
+        outcomes += prove_quorums()
+    with tasks_on(ray, partial(code_of, variant)) as tasks:
+        if subject in ("all", "raft"):
+            stored = None if cold else certificate or BUILT_IN_CERTIFICATE
+            outcomes += prove_safety(stored, write_certificate, tasks if ray else None)
+        if subject in ("all", "code"):
+            options = CodeOptions(seed or 0, compare, smtlib and smtlib.absolute())
+            proof = prove_rules(variant, options, tasks if ray else LocalTasks(workers or available_cores()))
+            report = code_report(subject, outcomes, proof, variant)
+        else:
+            report = theorems_report(subject, outcomes)
     write_document("proof", report.document, json)
     print_text(report.text, json)
     return EXIT_CODES[report.verdict]
-
-
-def refuse_conflicts(subject: str, quorum_options: list[str], ray: str | None) -> None:
-    """Raise UsageError for options that the subject would ignore, or that contradict each other."""
-    if quorum_options and subject != "quorum":
-        raise UsageError(f"{quorum_options[0]} is about quorums alone: raftproof prove quorum {quorum_options[0]} ...")
-    if "--rule" in quorum_options and {"--election-rule", "--commit-rule"} & set(quorum_options):
-        raise UsageError("give --rule for both, or --election-rule and --commit-rule")
-    if subject == "quorum" and ray:
-        raise UsageError("--ray is for the proofs of raft and of the code")
 
 
 def require_valid_numbers(workers: int | None, seed: int | None, ray: str | None) -> None:

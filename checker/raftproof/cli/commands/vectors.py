@@ -18,7 +18,7 @@ from raftproof.report.commands.json_text import json_lines
 from raftproof.version import __version__
 
 
-@with_bounds({"batch": 1}, without=("torn_steps", "network", "lossy"))
+@with_bounds({"batch": 1}, without=("torn_steps", "network", "lossy", "election_rule", "commit_rule"))
 def vectors(
     candidates: o.CandidatesOption = None,
     output: Annotated[Path | None, o.OUTPUT.option("FILE", "Write to this file, not to stdout.")] = None,

@@ -80,6 +80,8 @@ def require_capable(capabilities: Capabilities, bounds: Bounds) -> None:
         )
     if bounds.saved_commits or bounds.batch_bytes != MAX_APPEND_BYTES:
         raise UsageError("--saved-commits and --batch-bytes are about our own core: they cannot be used with --adapter")
+    if bounds.has_own_quorums:
+        raise UsageError("--election-rule and --commit-rule are about our own core: they cannot be used with --adapter")
 
 
 class FittedSuite(NamedTuple):

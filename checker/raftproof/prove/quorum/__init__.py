@@ -1,1 +1,7 @@
-"""Theorems about quorums for every number of servers, and checks of custom quorum rules."""
+"""Quorums: theorems for every number of servers, your own rules, and deployments in zones.
+
+- The model: `systems` has quorum systems, `overlaps` says which of their quorums must share a server.
+- Text: `rule_text` reads formulas in n, `system_text` expressions over named servers.
+- Every size, by Z3: `theorems` about majorities, `rules` for your own formulas, `smallest` for the least deployment.
+- One deployment, by the exact `search`: `deployments` describes it, `survival` checks it, `plans` changes it.
+"""

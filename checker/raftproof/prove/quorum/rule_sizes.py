@@ -69,12 +69,6 @@ def sizes_of(rule: QuorumRule | None) -> QuorumSizes:
     return QuorumSizes(text, compute, sizes, result.term, z3.simplify(result.defined))
 
 
-def require_unambiguous(rule: QuorumRule | None, *separate_rules: QuorumRule | None) -> None:
-    """Raise UsageError if there is a rule for both kinds of quorums, and also one for a single kind."""
-    if rule is not None and any(each is not None for each in separate_rules):
-        raise UsageError("conflicting rules: expected one rule for both, or an election rule and a commit rule")
-
-
 def function_of(rule: QuorumRule | None) -> tuple[Callable[[Any], Any], str]:
     """Return a rule as a function, with its name. Raises UsageError for other types."""
     if rule is None:

@@ -61,19 +61,19 @@ class RuleText:
         return self._compute(n)
 
 
-def parsed(text: str) -> ast.expr:
+def parsed(text: str, max_characters: int = MAX_CHARACTERS, max_nodes: int = MAX_NODES) -> ast.expr:
     if not text:
         raise UsageError(f"invalid rule '': {EXPECTED}")
-    if len(text) > MAX_CHARACTERS:
-        raise UsageError(f"invalid rule {shown(text)}: expected at most {MAX_CHARACTERS} characters, got {len(text):,}")
+    if len(text) > max_characters:
+        raise UsageError(f"invalid rule {shown(text)}: expected at most {max_characters} characters, got {len(text):,}")
     try:
         with warnings.catch_warnings():
             warnings.simplefilter("ignore")
             tree = ast.parse(text, mode="eval").body
     except (SyntaxError, ValueError, MemoryError, RecursionError) as error:
         raise UsageError(f"invalid rule {shown(text)}: syntax error; {EXPECTED}") from error
-    if sum(1 for _ in ast.walk(tree)) > MAX_NODES:
-        raise UsageError(f"invalid rule {shown(text)}: too complex; expected at most {MAX_NODES} syntax nodes")
+    if sum(1 for _ in ast.walk(tree)) > max_nodes:
+        raise UsageError(f"invalid rule {shown(text)}: too complex; expected at most {max_nodes} syntax nodes")
     return tree
 
 

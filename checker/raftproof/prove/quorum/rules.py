@@ -1,31 +1,31 @@
-"""Safety and fault tolerance of custom quorum rules, for clusters of every size.
+"""Safety and fault tolerance of quorum rules in n, for clusters of every size.
 
-Required intersections (a quorum is any set of at least as many servers as its rule demands):
+A quorum is any set of at least as many servers as its rule demands. `overlaps` says which quorums must share a server.
+Two more requirements are for other protocols:
 
-- *Any two election quorums.* A server votes once per term. If two leaders were elected in one term, their quorums would
-  be disjoint, against Election Safety (Raft paper, section 5.2, Figure 3). Flexible Paxos does not need this, because
-  each ballot belongs to one proposer; in Raft all servers compete for the same terms.
-- *Any election quorum and any commit quorum.* Some voter for a new leader must have all committed entries, so that the
-  log comparison excludes candidates without them: Leader Completeness (sections 5.4.1 and 5.4.3). For the same reason,
-  a leader that asks a commit quorum before it answers a read reaches a voter of any newer leader.
-- *Two commit quorums may be disjoint.* Entries committed by two leaders agree because the second leader was elected by
-  a quorum that intersects the first one's commit quorum; entries committed by one leader are in one log. See Howard,
-  Malkhi and Spiegelman, "Flexible Paxos: Quorum Intersection Revisited" (OPODIS 2016).
-- *The same between n and n + 1 servers.* While a server is added or removed, some servers use the old members and
-  others the new ones (thesis 4.1). Committing with half of an even cluster is only safe with fixed members.
-
-With one rule for both, any two quorums must intersect. A small commit quorum has a price: committed entries may be on
-that few disks only.
+- *Fast quorums*: any two of them and any election quorum share a server, so a new leader finds at most one value that
+  may have been chosen (Lamport, "Fast Paxos", 2006).
+- *Byzantine quorums* share more servers than may be faulty (Malkhi and Reiter, "Byzantine Quorum Systems", 1998).
 """
 
 import time
-from dataclasses import dataclass
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, replace
+from itertools import islice
 from typing import Any
 
 import z3
 
 from raftproof.errors import UsageError
 from raftproof.prove.queries import Query, ask, follow
+from raftproof.prove.quorum.overlaps import (
+    WITHOUT_ELECTIONS,
+    Overlap,
+    QuorumKind,
+    across_a_change,
+    required_overlaps,
+    rules_by_kind,
+)
 from raftproof.prove.quorum.rule_sizes import (
     CHECKED_UP_TO,
     QuorumRule,
@@ -33,32 +33,43 @@ from raftproof.prove.quorum.rule_sizes import (
     least_size,
     n,
     require_defined,
-    require_unambiguous,
     sizes_of,
 )
 from raftproof.prove.quorum.rule_tolerance import Availability, Tolerance, greater, progress_of, tolerance_of
-from raftproof.prove.quorum.theorems import TWO_QUORUMS_SHARE_A_SERVER, sizes_overlap
+from raftproof.prove.quorum.theorems import sizes_overlap
 from raftproof.prove.results import Outcome, in_words, verdict_of
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
+LISTED_SIZES = 5
+
 
 @dataclass(frozen=True)
 class DisjointQuorums:
-    """Two disjoint quorums of a cluster. Servers are numbered from 0.
+    """Two quorums of a cluster that share no server, or too few. Servers are numbered from 0.
 
-    `second` is a quorum after the addition of `added` servers, 0 or 1.
+    `second` is a quorum after the addition of `added` servers, 0 or 1. If they share servers, all these may be faulty;
+    or, with `has_third`, the other servers are a third quorum.
     """
 
     servers: int
     first: range
     second: range
     added: int = 0
+    has_third: bool = False
 
     def in_words(self) -> str:
-        """Return the two sets as text."""
+        """Return the sets as text."""
         change = f" (after s{self.servers} has joined)" if self.added else ""
         return f"{in_words(self.first)} and {in_words(self.second)}{change}"
+
+    def as_clause(self) -> str:
+        """Return the sets, and what is wrong with them."""
+        shared = range(self.second.start, min(self.first.stop, self.second.stop))
+        if not shared:
+            return f"{self.in_words()} are disjoint"
+        why = "which another fast quorum lacks" if self.has_third else "which may be faulty"
+        return f"{self.in_words()} share only {in_words(shared)}, {why}"
 
 
 @dataclass(frozen=True)
@@ -68,13 +79,15 @@ class RuleResult:
     `verdict` is "proved" (safe for every n >= 1), "refuted", "inconclusive" (Z3 gave up, and there is no counterexample
     for n <= `checked_up_to`) or "vacuous" (safe only because no cluster has a quorum). `counterexample` is from the
     smallest unsafe cluster (above `checked_up_to`: the smallest that Z3 finds). If one of its quorums is empty,
-    `without_empty` is the smallest counterexample with non-empty quorums up to `checked_up_to`, if any. `tolerance` is
-    None if the verdict is "refuted" or "vacuous". A counterexample has a change of members only if it needs one.
+    `without_empty` is the smallest counterexample with non-empty quorums up to `checked_up_to`, if any. A
+    counterexample has a change of members only if it needs one.
+
+    `rules` has the text of each rule by its kind, and `byzantine` that of the number of faulty servers. `progress` and
+    `tolerance` are about the first two rules; `tolerance` is None if the verdict is "refuted" or "vacuous".
     """
 
     verdict: Verdict
-    election: str
-    commit: str
+    rules: Mapping[str, str]
     outcomes: tuple[Outcome, ...]
     counterexample: DisjointQuorums | None
     without_empty: DisjointQuorums | None
@@ -82,12 +95,24 @@ class RuleResult:
     tolerance: Tolerance | None
     same_rule: bool
     fixed_members: bool
+    byzantine: str | None = None
     checked_up_to: int = CHECKED_UP_TO
+
+    @property
+    def assumptions(self) -> list[str]:
+        """What the verdict rests on."""
+        changes = "the members do not change" if self.fixed_members else "one server joins or leaves at a time"
+        faults = f"at most {self.byzantine} servers lie" if self.byzantine else "servers may stop, but do not lie"
+        return ["all servers have one vote", changes, faults, *[WITHOUT_ELECTIONS] * ("write" in self.rules)]
 
 
 @dataclass(frozen=True)
 class Requirement:
-    """Two rules whose quorums must intersect: `first` for n servers, `second` for these and `added` more."""
+    """Two rules whose quorums must intersect: `first` for n servers, `second` for these and `added` more.
+
+    With `faulty`, they must share more than so many servers. With `has_third`, they must share one with any other
+    quorum of `second`.
+    """
 
     name: str
     meaning: str
@@ -95,13 +120,17 @@ class Requirement:
     first: QuorumSizes
     second: QuorumSizes
     added: int = 0
+    faulty: QuorumSizes | None = None
+    has_third: bool = False
 
     def disjoint_quorums(self, servers: int, least: int = 0) -> DisjointQuorums | None:
-        """Return two disjoint quorums, each of at least `least` servers, if a cluster has them."""
+        """Return two quorums that share too few servers, each of at least `least`, if a cluster has them."""
         a = max(self.first.at(servers), least)
         b = max(self.second.at(servers + self.added), least)
-        if a <= servers and a + b <= servers + self.added:
-            return DisjointQuorums(servers, range(a), range(a, a + b), self.added)
+        too_few = servers - b if self.has_third else max(self.faulty.at(servers), 0) if self.faulty else 0
+        shared = max(a + b - servers - self.added, 0)
+        if a <= servers and b <= servers + self.added and shared <= too_few:
+            return DisjointQuorums(servers, range(a), range(a - shared, a - shared + b), self.added, self.has_third)
         return None
 
     @property
@@ -109,7 +138,12 @@ class Requirement:
         """The condition of `disjoint_quorums` as a formula in n."""
         a = greater(self.first.formula, 0)
         b = greater(self.second.of(n + self.added), 0)
-        return z3.And(a <= n, a + b <= n + self.added)
+        too_few = n - b if self.has_third else greater(self.faulty.formula, 0) if self.faulty else 0
+        return z3.And(a <= n, b <= n + self.added, a + b - n - self.added <= too_few)
+
+    def counterexamples(self, least: int = 0) -> Iterator[DisjointQuorums]:
+        """Yield one for each unsafe cluster up to CHECKED_UP_TO. With a `least` size of 0, a quorum may be empty."""
+        return filter(None, (self.disjoint_quorums(servers, least) for servers in range(1, CHECKED_UP_TO + 1)))
 
 
 def check_quorum_rule(
@@ -117,6 +151,10 @@ def check_quorum_rule(
     *,
     election_rule: QuorumRule | None = None,
     commit_rule: QuorumRule | None = None,
+    read_rule: QuorumRule | None = None,
+    write_rule: QuorumRule | None = None,
+    fast_rule: QuorumRule | None = None,
+    byzantine: QuorumRule | None = None,
     fixed_members: bool = False,
 ) -> RuleResult:
     """Prove that quorums intersect as Raft requires, or find the smallest counterexample.
@@ -128,13 +166,18 @@ def check_quorum_rule(
         rule: The rule for both elections and commits.
         election_rule: The rule for elections, instead of `rule`.
         commit_rule: The rule for commits, instead of `rule`.
-        fixed_members: Do not require that quorums also intersect while one server is added or removed.
+        read_rule: The rule for clients that read the newest copy among a quorum, if there are such.
+        write_rule: The rule for the writes of a store without elections.
+        fast_rule: The rule for fast quorums, which accept a value without a leader.
+        byzantine: How many of n servers may lie.
+        fixed_members: Do not require that quorums also intersect while one server is added or removed. The last three
+            arguments imply this.
 
     Returns:
         The verdict for every n >= 1, with the smallest counterexample or the fault tolerance.
 
     Raises:
-        UsageError: A rule is invalid or divides by zero for some n >= 1, or `rule` is combined with another one.
+        UsageError: A rule is invalid or divides by zero for some n >= 1, or the rules do not go together.
 
     Examples:
         >>> check_quorum_rule("n // 2 + 1").verdict
@@ -143,79 +186,69 @@ def check_quorum_rule(
         >>> half.verdict, half.counterexample.in_words()
         ('refuted', '{s0} and {s1}')
     """
-    require_unambiguous(rule, election_rule, commit_rule)
-    election = sizes_of(election_rule if rule is None else rule)
-    commit = election if rule is not None else sizes_of(commit_rule)
-    wanted = requirements(election, commit)
-    if not fixed_members:
-        wanted += requirements_of_changes(election, commit)
-    unsure = require_defined(election) or require_defined(commit)
-    examined = [examine(requirement, unsure) for requirement in wanted]
+    if fast_rule is not None and (byzantine is not None or write_rule is not None):
+        raise UsageError("conflicting rules: expected fast quorums with elections, and without Byzantine servers")
+    given = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
+    sizes = {kind: sizes_of(each) for kind, each in given.items()}
+    fast, faulty = (None if each is None else sizes_of(each) for each in (fast_rule, byzantine))
+    first, second, *_ = sizes.values()
+    same_rule = "election" in sizes and bool(first.formula.eq(second.formula))
+    fixed_members = bool(fixed_members or fast or faulty or "write" in sizes)
+    overlaps = required_overlaps(sizes, same_rule)
+    wanted = [requirement(overlap, sizes, faulty) for overlap in overlaps]
+    wanted += [fast_requirement(first, fast)] if fast else []
+    wanted += [] if fixed_members else [change_requirement(overlap, sizes) for overlap in across_a_change(overlaps)]
+    doubts = [require_defined(each) for each in (*sizes.values(), fast, faulty) if each]
+    examined = [examine(each, max(doubts)) for each in wanted]
     outcomes = tuple(outcome for outcome, _ in examined)
     found = min((pair for _, pair in examined if pair), key=lambda pair: (pair.added, pair.servers), default=None)
-    progress = progress_of(election, commit)
+    progress = progress_of(first, second)
     verdict = verdict_of(outcomes)
-    if verdict == "proved" and progress.sizes == "none":
+    others = [each for each in (sizes.get("read"), fast) if each]
+    if verdict == "proved" and "none" in [progress.sizes, *(progress_of(each, each).sizes for each in others)]:
         verdict = "vacuous"
     return RuleResult(
         verdict,
-        election.text,
-        commit.text,
+        {str(kind): each.text for kind, each in sizes.items()} | ({"fast": fast.text} if fast else {}),
         outcomes,
         counterexample=found,
         without_empty=smallest_without_empty(wanted, found),
         progress=progress,
-        tolerance=None if verdict in ("refuted", "vacuous") else tolerance_of(election, commit, progress),
-        same_rule=is_same(election, commit),
+        tolerance=None if verdict in ("refuted", "vacuous") else tolerance_of(first, second, progress),
+        same_rule=same_rule,
         fixed_members=fixed_members,
+        byzantine=faulty.text if faulty else None,
     )
 
 
-def is_same(election: QuorumSizes, commit: QuorumSizes) -> bool:
-    return bool(election.formula.eq(commit.formula))
+def requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes], faulty: QuorumSizes | None) -> Requirement:
+    first = sizes[overlap.first]
+    second = sizes[overlap.second]
+    sets = f"any set of at least {first.text} of n servers and any of at least {second.text}"
+    meaning = f"For every n >= 1, {sets} share a server, so {overlap.reason}."
+    wanted = Requirement(overlap.name, meaning, overlap.source, first, second)
+    if faulty is None:
+        return wanted
+    name = overlap.name.replace("a server", "a correct server")
+    meaning = f"For every n >= 1, {sets} share more than {faulty.text} servers."
+    return replace(wanted, name=name, meaning=meaning, source="Malkhi, Reiter, Byzantine Quorum Systems", faulty=faulty)
 
 
-def requirements(election: QuorumSizes, commit: QuorumSizes) -> tuple[Requirement, ...]:
-    if is_same(election, commit):
-        meaning = f"For every n >= 1, any two sets of at least {election.text} of n servers share a server."
-        return (Requirement(TWO_QUORUMS_SHARE_A_SERVER, meaning, "Raft paper, section 5.4.3", election, commit),)
-    return (
-        Requirement(
-            "Any two election quorums share a server",
-            f"For every n >= 1, any two sets of at least {election.text} of n servers share a server, so a term has "
-            "one leader (Election Safety).",
-            "Raft paper, section 5.2",
-            election,
-            election,
-        ),
-        Requirement(
-            "Any election quorum and any commit quorum share a server",
-            f"For every n >= 1, any set of at least {election.text} of n servers and any of at least {commit.text} "
-            "share a server, so a new leader has all committed entries (Leader Completeness).",
-            "Raft paper, section 5.4.3; Howard, Malkhi, Spiegelman, Flexible Paxos, 2016",
-            election,
-            commit,
-        ),
-    )
+def fast_requirement(election: QuorumSizes, fast: QuorumSizes) -> Requirement:
+    name = "Any election quorum and any two fast quorums share a server"
+    meaning = f"For every n >= 1, any set of at least {election.text} servers and any two of {fast.text} share one."
+    return Requirement(name, meaning, "Lamport, Fast Paxos, 2006", election, fast, has_third=True)
 
 
-def requirements_of_changes(election: QuorumSizes, commit: QuorumSizes) -> tuple[Requirement, ...]:
-    rules = {"quorum": election, "election quorum": election, "commit quorum": commit}
-    pairs = [
-        ("election quorum", "election quorum"),
-        ("election quorum", "commit quorum"),
-        ("commit quorum", "election quorum"),
-    ]
-    return tuple(
-        Requirement(
-            f"Any {smaller} of n servers and any {larger} of n + 1 share a server",
-            "For every n >= 1, this holds if the larger cluster has the same servers and one more.",
-            "Ongaro's thesis, section 4.1",
-            rules[smaller],
-            rules[larger],
-            added=1,
-        )
-        for smaller, larger in ([("quorum", "quorum")] if is_same(election, commit) else pairs)
+def change_requirement(overlap: Overlap, sizes: Mapping[QuorumKind, QuorumSizes]) -> Requirement:
+    smaller, larger = overlap.noun(overlap.first), overlap.noun(overlap.second)
+    return Requirement(
+        f"Any {smaller} of n servers and any {larger} of n + 1 share a server",
+        "For every n >= 1, this holds if the larger cluster has the same servers and one more.",
+        "Ongaro's thesis, section 4.1",
+        sizes[overlap.first],
+        sizes[overlap.second],
+        added=1,
     )
 
 
@@ -225,10 +258,11 @@ def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums 
     If `unsure` says why a rule may be undefined for some n, the result is "inconclusive" instead of "proved".
     """
     started = time.perf_counter()
-    pair = smallest_executed(wanted, 0)
+    executed = list(islice(wanted.counterexamples(), LISTED_SIZES + 1))
+    pair = executed[0] if executed else None
     verdict: Verdict = "refuted"
     if pair is None:
-        if wanted.added:
+        if wanted.added or wanted.faulty or wanted.has_third:
             finding = ask(Query(wanted.name, z3.Not(wanted.may_be_disjoint), (n >= 1,), (("n", n),)))
         else:
             finding = follow(sizes_overlap(wanted.first.of, wanted.second.of))
@@ -240,22 +274,12 @@ def examine(wanted: Requirement, unsure: str) -> tuple[Outcome, DisjointQuorums 
             verdict = "inconclusive"
             detail = f"Z3 does not know whether the rule has a value for every n ({unsure})"
     if pair is not None:
-        detail = f"of {counted(pair.servers, 'server')}, {pair.in_words()} are quorums"
+        sizes = [f"{each.servers:,}" for each in executed[1:LISTED_SIZES]] + ["..."] * (len(executed) > LISTED_SIZES)
+        detail = f"with {counted(pair.servers, 'server')}, {pair.as_clause()}"
+        detail += f"; it also fails for n = {', '.join(sizes)}" if sizes else ""
     elif verdict == "inconclusive":
         detail = f"{detail}; true for n <= {CHECKED_UP_TO:,}"
     return Outcome(wanted.name, wanted.meaning, wanted.source, verdict, time.perf_counter() - started, detail), pair
-
-
-def smallest_executed(wanted: Requirement, least: int) -> DisjointQuorums | None:
-    """Return two disjoint quorums of the smallest such cluster up to CHECKED_UP_TO.
-
-    Each has at least `least` servers. With 0, a quorum may be empty if the rule allows it.
-    """
-    for servers in range(1, CHECKED_UP_TO + 1):
-        pair = wanted.disjoint_quorums(servers, least)
-        if pair:
-            return pair
-    return None
 
 
 def smallest_by_solver(wanted: Requirement, known: int) -> DisjointQuorums:
@@ -270,9 +294,9 @@ def smallest_by_solver(wanted: Requirement, known: int) -> DisjointQuorums:
     return pair
 
 
-def smallest_without_empty(wanted: tuple[Requirement, ...], found: DisjointQuorums | None) -> DisjointQuorums | None:
+def smallest_without_empty(wanted: list[Requirement], found: DisjointQuorums | None) -> DisjointQuorums | None:
     """Return the smallest counterexample without empty quorums, if `found` has an empty one."""
     if found is None or (found.first and found.second):
         return None
-    pairs = [smallest_executed(requirement, 1) for requirement in wanted]
+    pairs = [next(each.counterexamples(least=1), None) for each in wanted]
     return min((pair for pair in pairs if pair), key=lambda pair: (pair.added, pair.servers), default=None)

@@ -16,6 +16,7 @@ from typing import Any
 import z3
 
 from raftproof.prove.queries import Argument, Query, QueryResult, Theorem, follow
+from raftproof.prove.quorum.overlaps import OF_ONE_RULE
 from raftproof.prove.quorum.symbolic_int import formula
 from raftproof.prove.results import Outcome, in_words
 from raftspec import quorum
@@ -40,7 +41,7 @@ class Regions:
         return z3.Sum([count for region, count in self._counts.items() if condition(*region)])
 
 
-TWO_QUORUMS_SHARE_A_SERVER = "Any two quorums share a server"
+TWO_QUORUMS_SHARE_A_SERVER = OF_ONE_RULE.name
 """The name of the theorem that the safety proof uses as an axiom."""
 
 THEOREMS: list[Theorem] = []
@@ -279,6 +280,59 @@ def joint_quorums_overlap() -> Iterator[Query]:
             (*known, *joint, *is_other),
             (("old servers", old_size), ("new servers", new_size)),
         )
+
+
+# Zones
+
+zone = z3.Int("zone")
+
+
+@theorem(
+    "Two zones are never enough",
+    "For every placement in two zones, and any quorums that overlap, the loss of one of the zones leaves no quorum.",
+    "Raft paper, section 5.2",
+)
+def two_zones() -> Iterator[Query]:
+    other = z3.Int("other")
+    yield Query(
+        "the zones do not both have a majority",
+        z3.Or(zone < majority(n), other < majority(n)),
+        (zone >= 0, other >= 0, n == zone + other, n >= 1),
+        (("one zone", zone), ("the other", other)),
+    )
+    servers = z3.DeclareSort("Server")
+    is_quorum = z3.Function("is_quorum", z3.SetSort(servers), z3.BoolSort())
+    a, b, one = z3.Consts("a b one", z3.SetSort(servers))
+    overlap = z3.Implies(z3.And(is_quorum(a), is_quorum(b)), z3.SetIntersect(a, b) != z3.EmptySet(servers))
+    rest = z3.SetComplement(one)
+    yield Query(
+        "a zone and the other servers are not both quorums",
+        z3.Not(z3.And(is_quorum(one), is_quorum(rest))),
+        (z3.substitute(overlap, (a, one), (b, rest)),),
+    )
+
+
+@theorem(
+    "A majority survives a zone exactly if that has less than half",
+    "For every n >= 1 and any number of zones: the voters outside a zone are a majority exactly if the zone has less "
+    "than half of the voters. So any one zone may fail exactly if every zone is that small.",
+    "Raft paper, section 5.2",
+)
+def survives_a_zone() -> Iterator[Query]:
+    known = (n >= 1, zone >= 0, zone <= n)
+    is_left = n - zone >= majority(n)
+    yield Query("a majority is left iff 2 zone < n", is_left == (2 * zone < n), known, (("n", n), ("zone", zone)))
+
+
+@theorem(
+    "Writes survive a zone exactly if that has at most half",
+    "For every n >= 1: every majority has a server outside a zone exactly if the zone has at most half of the voters.",
+    "Raft paper, section 5.4.3",
+)
+def keeps_writes_without_a_zone() -> Iterator[Query]:
+    known = (n >= 1, zone >= 0, zone <= n)
+    has_all = zone >= majority(n)
+    yield Query("a majority fits into it iff 2 zone > n", has_all == (2 * zone > n), known, (("n", n), ("zone", zone)))
 
 
 # By execution

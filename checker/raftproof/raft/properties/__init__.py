@@ -21,6 +21,13 @@ from raftspec import properties
 
 DEFAULT = Bounds()
 
+ABOUT_MAJORITIES = {
+    properties.ACKNOWLEDGED_WRITES_ARE_NEVER_LOST.name,
+    properties.REFINES_THE_SPECIFICATION.name,
+    properties.NO_DISRUPTIVE_ELECTION.name,
+}
+"""These count majorities themselves, so they would object to other quorums that are safe."""
+
 
 def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
     """Return a cluster's safety properties: guarantees for users, refinement, then the rest of the core's contract.
@@ -35,13 +42,14 @@ def safety(bounds: Bounds = DEFAULT) -> tuple[Property, ...]:
         >>> [each.name for each in safety(Bounds(servers=5))][:3]
         ['Election Safety', 'Log Matching', 'Leader Completeness']
     """
-    return (
+    every = (
         *STATE_INVARIANTS,
         *CORE_INVARIANTS,
         acknowledged_writes_are_never_lost(bounds),
         refines(bounds.servers, bounds.spares),
         *contract_properties(bounds),
     )
+    return tuple(each for each in every if not (bounds.has_own_quorums and each.name in ABOUT_MAJORITIES))
 
 
 def on_request(bounds: Bounds, variant: type[Raft] = Raft) -> tuple[Property, ...]:

@@ -1,4 +1,4 @@
-"""The reports of `raftproof prove`: for theorems, for the code, for a quorum rule, and for weighted quorums."""
+"""The reports of `raftproof prove`: for theorems and for the code."""
 
 import linecache
 from collections.abc import Iterable, Iterator, Sequence
@@ -12,24 +12,19 @@ import z3
 from rich.text import Text
 
 from raftimpl.core import types as core
-from raftproof.prove import CodeProof, DisjointQuorums, Outcome, RuleResult, WeightsResult, verdict_of
+from raftproof.prove import CodeProof, Outcome, verdict_of
 from raftproof.prove.code.replay import Refutation
-from raftproof.prove.quorum.rule_tolerance import Tolerance
-from raftproof.prove.quorum.weights import WeightedQuorums
-from raftproof.prove.results import in_words
 from raftproof.report.commands.tables import number_column, plain_table, table_text
 from raftproof.verdict import Verdict
-from raftproof.wording import counted
 
 SYMBOLS = {"proved": "✓", "refuted": "✗", "inconclusive": "?"}
 
 RAFT_ASSUMPTION = "quorums at most one configuration change apart share a server; raftproof prove quorum proves this"
 """The assumption of the proof of Raft's safety."""
 
-CODE_ASSUMPTION = "the specification is safe; raftproof prove raft proves this"
+QUORUM_ASSUMPTION = "each voter has one vote, and servers may stop, but do not lie"
 
-MAX_LISTED_SERVERS = 1_000
-"""Larger quorums are null in JSON documents."""
+CODE_ASSUMPTION = "the specification is safe; raftproof prove raft proves this"
 
 
 class ProofReport(NamedTuple):
@@ -41,7 +36,7 @@ class ProofReport(NamedTuple):
 
 
 def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[Outcome], **more: Any) -> dict[str, Any]:
-    """Return the fields that all three reports have, and `more`."""
+    """Return the fields that all reports of proofs have, and `more`."""
     theorems = [outcome.to_dict() for outcome in outcomes]
     return {
         "solver": f"Z3 {z3.get_version_string()}",
@@ -53,17 +48,6 @@ def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[Outcome], 
     }
 
 
-def outcome_lines(outcomes: Iterable[Outcome]) -> Iterator[str]:
-    for outcome in outcomes:
-        detail = f" ({outcome.detail})" if outcome.detail else ""
-        yield f"  {SYMBOLS[outcome.verdict]} {outcome.name}: {outcome.verdict}{detail}, {outcome.seconds:.3f} s"
-
-
-def server_names(servers: Sequence[int]) -> list[str] | None:
-    """Return the names of servers, or None if there are too many."""
-    return [f"s{server}" for server in servers] if len(servers) <= MAX_LISTED_SERVERS else None
-
-
 # Theorems
 
 
@@ -73,9 +57,8 @@ def theorems_report(subject: str, outcomes: Sequence[Outcome]) -> ProofReport:
     lines = [theorems_table(outcomes)]
     lines += counterexample_lines(outcomes)
     lines.append(theorems_verdict_line(verdict, outcomes))
-    assumption = RAFT_ASSUMPTION if subject == "raft" else None
-    if assumption:
-        lines.append(f"Assumed: {assumption}.")
+    assumption = RAFT_ASSUMPTION if subject == "raft" else QUORUM_ASSUMPTION
+    lines.append(f"Assumed: {assumption}.")
     return ProofReport(verdict, proof_document(subject, verdict, outcomes, assumption=assumption), "\n".join(lines))
 
 
@@ -186,149 +169,3 @@ def refutation_document(found: Refutation) -> dict[str, Any]:
         "result": None if replay.error else repr(replay.result),
         "error": replay.error or None,
     }
-
-
-# Quorum rules
-
-
-def rule_report(result: RuleResult) -> ProofReport:
-    progress = result.progress
-    document = proof_document(
-        "quorum",
-        result.verdict,
-        result.outcomes,
-        rule={"election": result.election, "commit": result.commit},
-        counterexample=disjoint_quorums_document(result.counterexample),
-        counterexample_without_empty_quorums=disjoint_quorums_document(result.without_empty),
-        fixed_members=result.fixed_members,
-        checked_up_to=result.checked_up_to,
-        progress={"clusters": progress.sizes, "without_quorum": progress.without, "always_from": progress.from_on},
-        tolerance=result.tolerance,
-    )
-    return ProofReport(result.verdict, document, "\n".join(rule_lines(result)))
-
-
-def rule_lines(result: RuleResult) -> Iterator[str]:
-    yield rule_headline(result)
-    yield from outcome_lines(result.outcomes)
-    if result.without_empty:
-        pair = f"With {result.without_empty.servers:,} servers, {result.without_empty.in_words()} are disjoint"
-        yield f"\n{pair}: the smallest cluster with disjoint quorums that are not empty."
-    if result.tolerance:
-        yield f"\n{tolerance_table(result.tolerance, result.same_rule)}"
-        yield f"\n{result.tolerance.in_words()}"
-    progress = result.progress.in_words()
-    if progress:
-        yield progress if result.tolerance else f"\n{progress}"
-
-
-def rule_headline(result: RuleResult) -> str:
-    rule = f"quorums of {result.election}"
-    if not result.same_rule:
-        rule = f"election quorums of {result.election} and commit quorums of {result.commit}"
-    if result.counterexample:
-        pair = result.counterexample
-        count = counted(pair.servers, "server")
-        return f"REFUTED: {rule} need not overlap; with {count}, {pair.in_words()} are disjoint."
-    if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: {rule} overlap for n <= {result.checked_up_to:,}; beyond that, Z3 does not know."
-    if result.verdict == "vacuous":
-        return f"VACUOUS: {rule} overlap, but only because no cluster has one: it is safe, but useless."
-    if result.fixed_members:
-        return f"PROVED for fixed members only: {rule} overlap in clusters of every size n."
-    return f"PROVED: {rule} overlap as Raft needs it, in clusters of every size n."
-
-
-def tolerance_table(tolerance: Tolerance, same_rule: bool) -> str:
-    """Return the quorum sizes of small clusters, and the number of failures that each survives."""
-    if same_rule:
-        titles = ["quorum", "survives"]
-    else:
-        titles = ["election quorum", "elections survive", "commit quorum", "commits survive", "both survive"]
-    table = plain_table(*map(number_column, ["servers", *titles, "a majority would"]))
-    for row in tolerance.rows:
-        if same_rule:
-            numbers = [row.election, row.survives]
-        else:
-            numbers = [row.election, row.elections_survive, row.commit, row.commits_survive, row.survives]
-        cells = [row.servers, *numbers, row.majority_survives]
-        table.add_row(*("no quorum" if cell is None else str(cell) for cell in cells))
-    return table_text(table)
-
-
-def disjoint_quorums_document(pair: DisjointQuorums | None) -> dict[str, Any] | None:
-    if pair is None:
-        return None
-    return {
-        "servers": pair.servers,
-        "added": pair.added,
-        "first": server_names(pair.first),
-        "second": server_names(pair.second),
-        "text": pair.in_words(),
-    }
-
-
-# Weighted quorums
-
-
-def weights_report(result: WeightsResult) -> ProofReport:
-    counterexample = None
-    if result.counterexample:
-        first, second = result.counterexample
-        counterexample = {"first": server_names(first), "second": server_names(second)}
-    minimal_quorums = {}
-    for kind, quorums in quorums_by_kind(result).items():
-        listed = [server_names(quorum) for quorum in quorums.minimal]
-        minimal_quorums[kind] = {"threshold": quorums.threshold, "count": quorums.count, "first": listed}
-    document = proof_document(
-        "quorum",
-        result.verdict,
-        result.outcomes,
-        rule={"election": result.election.rule, "commit": result.commit.rule},
-        weights=result.weights,
-        counterexample=counterexample,
-        survives=result.survives,
-        equal_weights_survive=result.equal_weights_survive,
-        minimal_quorums=minimal_quorums,
-    )
-    return ProofReport(result.verdict, document, "\n".join(weights_lines(result)))
-
-
-def quorums_by_kind(result: WeightsResult) -> dict[str, WeightedQuorums]:
-    if result.election.threshold == result.commit.threshold:
-        return {"quorum": result.election}
-    return {"election quorum": result.election, "commit quorum": result.commit}
-
-
-def weights_lines(result: WeightsResult) -> Iterator[str]:
-    yield weights_headline(result)
-    yield from outcome_lines(result.outcomes)
-    yield ""
-    for kind, quorums in quorums_by_kind(result).items():
-        yield minimal_quorums_line(kind, quorums, result.total)
-    if result.verdict == "proved":
-        survived = counted(result.survives or 0, "failure")
-        yield f"It survives {survived} in the worst case; equal weights would survive {result.equal_weights_survive}."
-
-
-def weights_headline(result: WeightsResult) -> str:
-    cluster = f"with weights {', '.join(map(str, result.weights))}"
-    if result.counterexample:
-        first, second = map(in_words, result.counterexample)
-        return f"REFUTED: {cluster}, quorums need not overlap: {first} and {second} are disjoint."
-    if result.verdict == "vacuous":
-        return f"VACUOUS: {cluster}, all servers together have less weight than a quorum: safe, but useless."
-    return f"PROVED: {cluster}, quorums overlap. This proves nothing about other clusters or changes of members."
-
-
-def minimal_quorums_line(kind: str, quorums: WeightedQuorums, total: int) -> str:
-    """Return the weight that a quorum needs, and the first minimal quorums."""
-    article = "An" if kind.startswith("e") else "A"
-    needed = f"{article} {kind} has at least weight {quorums.threshold:,} of {total:,}"
-    if not quorums.count:
-        return f"{needed}; there is none."
-    listed = ", ".join(map(in_words, quorums.minimal))
-    others = quorums.count - len(quorums.minimal)
-    if others:
-        listed += f" and {others:,} more"
-    return f"{needed}; minimal: {listed}."

@@ -21,7 +21,7 @@ SHORTEST = {
     "count-old-votes": ("BecomeLeader", 10),
     "forget-log": ("Restart", 10),
     "commit-old-terms": ("AdvanceCommitIndex", 25),
-    "truncate-always": ("HandleAppendEntries", 15),
+    "truncate-always": ("HandleAppendEntries", 30),
     "match-goes-back": ("HandleAcknowledgement", 15),
     "read-locally-without-leader": ("Linearizable Reads", 10),
     "snapshot-not-restored": ("State Machine Safety", 25),

@@ -45,27 +45,29 @@ MEMBERS = Bounds(
     servers=2, spares=1, terms=1, entries=0, compactions=1, changes=1, learners=True, pre_vote=True, batch=1
 )  # fmt: skip
 
+JOINT = Bounds(servers=1, spares=1, terms=2, entries=0, changes=1, joint=True, crashes=1, batch=1)
+
+FLOW = Bounds(terms=1, entries=0, compactions=1, heartbeats=2, candidates={1: 0}, batch=1)
+
 NEVER_IN_A_BEHAVIOUR = {
     "types.Log.entry_at": "a compacted entry",
-    "types.Log.last_index_of_term.<genexpr>": "an earlier term of the follower that the leader has as well",
-    "types.Log.up_to.<genexpr>": "a change is truncated only in a second term",
     "raft.persist_change.<genexpr>": "it is only called for logs that differ",
-    "raft.limited_bytes": "a message has one entry at most",
-    "raft.limited_bytes.<genexpr>": "a message has one entry at most",
+    "types.no_servers": "the branches of the constructor are not counted",
+    "flow.FlowControl.retrying_snapshots": "only leaders get heartbeat timeouts",
+    "flow.count_within.<genexpr>": "the commands are small",
+    "members.after_single_change": "the model requests only possible changes",
+    "members.entering_joint": "the model requests only possible changes",
+    "members.entering_joint.<genexpr>": "the model requests only possible changes",
+    "raft.Raft.may_change": "the model requests only possible changes",
     "raft.Raft.__init__": "invalid arguments",
-    "raft.Raft.configuration_after": "the model requests only possible changes",
-    "raft.Raft.handle": "the bounds have no heartbeats; every input has a handler",
+    "raft.Raft.handle": "every input has a handler",
     "raft.Raft.handle_acknowledgement": "an acknowledgement beyond the log",
-    "raft.Raft.handle_append_entries_response": "a response from a server that this leader does not know",
     "raft.Raft.handle_check_quorum": "only leaders get this input",
     "raft.Raft.handle_compact": "only applied entries are compacted, and only once",
-    "raft.Raft.handle_heartbeat_timeout": "the bounds have no heartbeats",
+    "raft.Raft.handle_heartbeat_timeout": "only leaders get this input",
     "raft.Raft.handle_message": "every message has a handler; the model has no clock, so no candidate is ignored",
     "raft.Raft.handle_request_pre_vote": "a server asks for a PreVote of an earlier term only in a second term",
     "raft.Raft.handle_transfer_leadership": "only leaders get this input, and only for other servers",
-    "raft.Raft.ignores_candidate": "the model has no clock",
-    "raft.Raft.may_campaign": "a removed server starts an election only in a second term",
-    "raft.Raft.next_index_after_rejection": "an earlier term of the follower that the leader has as well",
     "raft.Raft.read_index": "a leader has an entry of its own term",
     "raft.Raft.recognize_leader": "two leaders of one term",
     "raft.Raft.replicate": "the model requests only possible changes",
@@ -104,6 +106,11 @@ def with_members() -> Selection:
 
 
 @pytest.fixture(scope="module")
+def selections(selection: Selection, with_snapshots: Selection, with_members: Selection) -> list[Selection]:
+    return [selection, with_snapshots, with_members, *(select(each, transitions(each)) for each in (JOINT, FLOW))]
+
+
+@pytest.fixture(scope="module")
 def document(taken: list[Transition], selection: Selection) -> list[dict[str, Any]]:
     return list(lines(selection, BOUNDS, len(taken), "a test"))
 
@@ -137,15 +144,15 @@ def test_the_vectors_show_exactly_what_all_transitions_show(taken: list[Transiti
 
 
 @pytest.mark.thorough
-def test_every_rule_is_asked(selection: Selection, with_snapshots: Selection, with_members: Selection) -> None:
-    assert set(rules_in(selection.reached | with_snapshots.reached | with_members.reached)) == RULES
+def test_every_rule_is_asked(selections: list[Selection]) -> None:
+    assert {rule for each in selections for rule in rules_in(each.reached)} == RULES
 
 
 @pytest.mark.thorough
-def test_all_that_happens_with_snapshots_is_shown(with_snapshots: Selection, with_members: Selection) -> None:
+def test_all_that_happens_with_snapshots_is_shown(with_snapshots: Selection, selections: list[Selection]) -> None:
     about = {branch for branch in all_branches() if "snapshot" in branch.function or "compact" in branch.function}
-    shown = with_snapshots.branches | with_members.branches
-    assert {branch.function for branch in about - shown} == {"Raft.handle_compact"}
+    shown = {branch for each in selections for branch in each.branches}
+    assert {branch.function for branch in about - shown} == {"Raft.handle_compact", "FlowControl.retrying_snapshots"}
     given_ = {(goal.input, goal.term) for goal in with_snapshots.reached if isinstance(goal, InputSituation)}
     assert {("InstallSnapshot", -1), ("InstallSnapshot", 0), ("InstallSnapshot", 1)} <= given_
     assert {("TimeoutNow", -1), ("TimeoutNow", 0), ("Compact", 0), ("TransferLeadership", 0)} <= given_
@@ -160,12 +167,12 @@ def test_no_vector_is_needless(selection: Selection) -> None:
 
 @pytest.mark.thorough
 def test_what_is_not_reached_is_listed(
-    document: list[dict[str, Any]], selection: Selection, with_snapshots: Selection, with_members: Selection
+    document: list[dict[str, Any]], selection: Selection, selections: list[Selection]
 ) -> None:
     header = document[0]
     missing = set(all_branches()) - selection.branches
     assert header["branches"] - header["branches_reached"] == len(missing) > 0
-    functions = {item.function for item in not_reached(missing - with_snapshots.branches - with_members.branches)}
+    functions = {item.function for item in not_reached(missing.difference(*(each.branches for each in selections)))}
     assert functions <= set(NEVER_IN_A_BEHAVIOUR)
     listed = {(each["function"], each["source"]) for each in header["not_reached"]}
     assert ("raft.Raft.handle_acknowledgement", "response.index > state.log.last_index") in listed
@@ -173,21 +180,22 @@ def test_what_is_not_reached_is_listed(
 
 @pytest.mark.thorough
 def test_every_known_bug_that_a_step_shows_is_shown_by_a_vector(
-    selection: Selection, with_snapshots: Selection, with_members: Selection
+    selection: Selection, selections: list[Selection]
 ) -> None:
     harmful = {name for name, mutant in MUTANTS.items() if mutant.violates and not mutant.bounds.pre_vote}
-    shown = {*selection.bugs, *with_snapshots.bugs, *with_members.bugs}
+    shown = {bug for each in selections for bug in each.bugs}
     without_effect = {"campaigning-leader-sends-heartbeats", "read-locally-without-leader"}  # in Raft, so no vector
     harmful -= {*without_effect, "stickiness-blocks-transfer"}  # no bounds here have both PreVote and a transfer
     assert harmful - shown == {
         "learner-confirms-leader",  # MEMBERS has no reads
         "learner-read-stays-at-leader",
         "change-before-own-commit",  # the model requests a change only when it is possible
-        "learner-refuses-vote",  # it needs a second election, and MEMBERS has one term
+        "leave-joint-early",
+        "joint-election-by-union",  # JOINT has two servers
     }
     special = ("compactions", "quorum_timeouts", "changes")
     plain = {name for name in harmful if not any(getattr(MUTANTS[name].bounds, bound) for bound in special)}
-    assert plain - set(selection.bugs) == {"commit-beyond-match"}, "it needs a third server"
+    assert plain - set(selection.bugs) == {"commit-beyond-match"}, "it needs a heartbeat"
     for name in selection.bugs:
         assert any(bug.mutant == name for transition, _ in selection.chosen for bug in bugs_shown(CLUSTER, transition))
 

@@ -1,35 +1,17 @@
 """What is proved about rules, against exploring the implementation with them."""
 
-from collections.abc import Iterable
+from itertools import product
 
 import pytest
 
-from raftimpl.core.raft import Raft
-from raftimpl.core.types import ServerState
 from raftproof import check
 from raftproof.prove import check_quorum_rule
-from raftproof.prove.quorum.rule_text import RuleText
 from raftproof.raft import Bounds, raft_properties, raft_system
-from raftspec.quorum import greatest_index_held_by
+from raftproof.raft.demonstrations import Cluster, with_a_change
+from raftproof.raft.properties import property_named
 
-LEFT_OUT = {
-    "Acknowledged Writes Are Never Lost",  # it asks for copies on a majority of disks, whatever the rule
-    "Refines the Specification",  # there a quorum is a majority
-    "A conflicting suffix is truncated",  # if all must vote, there is never a conflict
-}
-
-
-def with_quorums(election: int, commit: int) -> type[Raft]:
-    """Return Raft with other quorums."""
-
-    class Quorums(Raft):
-        def is_quorum(self, state: ServerState, servers: Iterable[int]) -> bool:
-            return len(set(servers)) >= election
-
-        def index_held_by_quorum(self, state: ServerState) -> int:
-            return greatest_index_held_by(commit, state.match_index)
-
-    return Quorums
+NO_CONFLICT = "A conflicting suffix is truncated"
+"""If all must vote, there is never a conflict."""
 
 
 @pytest.mark.thorough
@@ -44,13 +26,30 @@ def with_quorums(election: int, commit: int) -> type[Raft]:
 )
 def test_three_servers(election: str, commit: str, violates: str | None) -> None:
     proof = check_quorum_rule(fixed_members=True, election_rule=election, commit_rule=commit)
-    sizes = RuleText(election)(3), RuleText(commit)(3)
-    bounds = Bounds(servers=3, terms=2, entries=0, crashes=0, reads=1)
-    properties = tuple(each for each in raft_properties(bounds) if each.name not in LEFT_OUT)
+    bounds = Bounds(servers=3, terms=2, entries=0, reads=1, election_rule=election, commit_rule=commit)
+    properties = tuple(each for each in raft_properties(bounds) if each.name != NO_CONFLICT)
     if violates:
         properties = tuple(each for each in properties if each.name == violates)
-    result = check(raft_system(bounds, with_quorums(*sizes)), properties)
+    result = check(raft_system(bounds), properties)
     found = result.counterexample
     assert (found and found.violated) == violates
     assert result.verdict == ("violated" if violates else "holds")
     assert proof.verdict == ("refuted" if violates else "proved")
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("servers", [3, 4])
+def test_every_demonstration_with_a_change_loses_an_entry(servers: int) -> None:
+    sizes = [
+        [(e, c) for e in range(n // 2 + 1, n + 1) for c in range(n - e + 1, n + 1)] for n in (servers - 1, servers)
+    ]
+    shown = [
+        found
+        for small, large in product(*sizes)
+        for found in with_a_change(
+            Cluster(*(f"{a} if n < {servers} else {b}" for a, b in zip(small, large, strict=True)), servers)
+        )
+    ]
+    assert shown
+    for bounds, violated in shown:
+        assert check(raft_system(bounds), [property_named(violated, bounds)], mode="covering").verdict == "violated"

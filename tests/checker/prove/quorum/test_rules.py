@@ -235,7 +235,7 @@ def test_a_function_that_cannot_be_followed_is_refused(rule: Any, says: str) -> 
 def test_functions_are_rules() -> None:
     assert check_quorum_rule(majority).verdict == "proved"
     assert check_quorum_rule(half).verdict == "refuted"
-    assert check_quorum_rule(half).election == "half(n)"
+    assert check_quorum_rule(half).rules["election"] == "half(n)"
     both = check_quorum_rule(fixed_members=True, election_rule=lambda n: n, commit_rule=lambda n: 1)
     assert (both.verdict, both.same_rule) == ("proved", False)
 

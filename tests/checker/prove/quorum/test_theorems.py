@@ -31,7 +31,12 @@ ONE = "Adding or removing one server is safe"
 TWO = "Adding or removing two servers at once is unsafe"
 JOINT = "Joint quorums overlap with all others"
 INDEXES = "greatest_index_held_by is the greatest (up to 5 servers)"
-ALL = [LEAST, OVERLAP, SMALLER, EXACTLY, ODD, EVEN, USELESS, ONE, TWO, JOINT, INDEXES]
+TWO_ZONES = "Two zones are never enough"
+ZONE = (
+    "A majority survives a zone exactly if that has less than half",
+    "Writes survive a zone exactly if that has at most half",
+)
+ALL = [LEAST, OVERLAP, SMALLER, EXACTLY, ODD, EVEN, USELESS, ONE, TWO, JOINT, TWO_ZONES, *ZONE, INDEXES]
 
 
 def statuses(monkeypatch: pytest.MonkeyPatch, **functions: Callable[..., Any]) -> dict[str, str]:
@@ -54,12 +59,12 @@ def test_every_theorem_is_proved() -> None:
 @pytest.mark.parametrize(
     ("majority", "refuted"),
     [
-        (lambda n: n // 2, {LEAST, OVERLAP, ODD, EVEN, ONE, TWO, JOINT}),
-        (lambda n: (n + 1) // 2, {LEAST, OVERLAP, EVEN, USELESS, ONE, TWO, JOINT}),
-        (lambda n: n // 2 + 2, {LEAST, SMALLER, ODD, EVEN, TWO}),
-        (lambda n: (n + 1) // 2 + 1, {LEAST, SMALLER, ODD, USELESS, TWO}),
-        (lambda n: n, {LEAST, SMALLER, ODD, EVEN, TWO}),
-        (lambda n: n - n + 1, {LEAST, OVERLAP, ODD, EVEN, USELESS, ONE, TWO, JOINT}),
+        (lambda n: n // 2, {LEAST, OVERLAP, ODD, EVEN, ONE, TWO, JOINT, TWO_ZONES, *ZONE}),
+        (lambda n: (n + 1) // 2, {LEAST, OVERLAP, EVEN, USELESS, ONE, TWO, JOINT, TWO_ZONES, *ZONE}),
+        (lambda n: n // 2 + 2, {LEAST, SMALLER, ODD, EVEN, TWO, *ZONE}),
+        (lambda n: (n + 1) // 2 + 1, {LEAST, SMALLER, ODD, USELESS, TWO, *ZONE}),
+        (lambda n: n, {LEAST, SMALLER, ODD, EVEN, TWO, *ZONE}),
+        (lambda n: n - n + 1, {LEAST, OVERLAP, ODD, EVEN, USELESS, ONE, TWO, JOINT, TWO_ZONES, *ZONE}),
         (lambda n: n // -2 + n + 1, set()),  # another way to write it
     ],
 )

@@ -1,0 +1,220 @@
+"""A deployment: named servers in zones, their roles, and the rules for their quorums."""
+
+import re
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from functools import cached_property
+from itertools import chain, count, islice
+from typing import Any
+
+from raftproof.errors import UsageError, unknown_name
+from raftproof.prove.quorum.overlaps import QuorumKind, rules_by_kind
+from raftproof.prove.quorum.rule_sizes import QuorumRule, executed, function_of
+from raftproof.prove.quorum.search import Servers
+from raftproof.prove.quorum.system_text import is_expression, read_system
+from raftproof.prove.quorum.systems import QuorumSystem, Weighted, any_of, at_least
+
+MAX_SERVERS = 100
+MAX_WEIGHT = 10**6
+
+NAME = r"[A-Za-z][A-Za-z0-9_.-]{0,39}"
+
+Rule = QuorumRule | QuorumSystem
+"""A formula or a function of n, the weight of all voters; or a system, perhaps as an expression."""
+
+Zones = Mapping[str, Sequence[str]]
+
+
+@dataclass(frozen=True)
+class Deployment:
+    """The servers of one cluster, and its quorums. A missing rule is a majority of the voters.
+
+    Args:
+        zones: The servers of each zone; `read_zones` reads them from a text. Without zones, the servers are those in
+            `weights`, or else those that the rules name.
+        rule: The rule for elections and commits.
+        election_rule: The rule for elections, instead of `rule`.
+        commit_rule: The rule for commits, instead of `rule`.
+        read_rule: The rule for clients that read the newest copy among a quorum, if there are such.
+        write_rule: The rule for the writes of a store without elections.
+        weights: The weights of the servers, by default 1.
+        witnesses: Servers that vote and acknowledge, but store no data, and so never lead.
+        learners: Servers that are in no quorum.
+
+    Raises:
+        UsageError: A name, a weight or a rule is invalid.
+
+    Examples:
+        >>> print(Deployment(read_zones("2,2,1"), learners=["s4"]).quorums["commit"])
+        majority(s0, s1, s2, s3)
+        >>> print(Deployment(read_zones("east=a+b,west=c"), rule="all(any(east), west)").quorums["commit"])
+        all(any(a, b), c)
+    """
+
+    zones: Zones = field(default_factory=dict)
+    rule: Rule | None = None
+    election_rule: Rule | None = None
+    commit_rule: Rule | None = None
+    read_rule: Rule | None = None
+    write_rule: Rule | None = None
+    weights: Mapping[str, int] = field(default_factory=dict)
+    witnesses: Collection[str] = ()
+    learners: Collection[str] = ()
+
+    def __post_init__(self) -> None:
+        for fault in chain(self._placement_faults(), self._role_faults()):
+            raise UsageError(fault)
+        for system in self.quorums.values():
+            for server in system.servers:
+                self._weighted(server)
+
+    def _placement_faults(self) -> Iterator[str]:
+        if not 1 <= len(self.servers) <= MAX_SERVERS:
+            yield f"invalid deployment: expected 1 to {MAX_SERVERS} servers, got {len(self.servers)}"
+        for name, times in Counter((*self.zones, *self.servers)).items():
+            if not isinstance(name, str) or not re.fullmatch(NAME, name) or name == "n":
+                yield f"invalid name {name!r}: expected a letter, then letters, digits and _.- but not just n"
+            if times > 1:
+                yield f"invalid placement: {name} occurs twice; expected a name of its own for each server and zone"
+        for zone, servers in self.zones.items():
+            if not servers or isinstance(servers, str):
+                yield f"invalid zone {zone}: expected a list of at least one server"
+
+    def _role_faults(self) -> Iterator[str]:
+        for server in (*self.weights, *self.witnesses, *self.learners):
+            if server not in self.servers:
+                raise unknown_name("server", server, self.servers)
+            if server in self.witnesses and server in self.learners:
+                yield f"invalid roles of {server}: expected a witness or a learner, not both"
+        for weight in self.weights.values():
+            if type(weight) is not int or not 0 <= weight <= MAX_WEIGHT:
+                yield f"invalid weight {weight!r}: expected an integer from 0 to {MAX_WEIGHT:,}"
+        if not self.leaders:
+            yield "invalid deployment: nobody has a vote and data; expected a voter with a weight that is no witness"
+
+    @cached_property
+    def rules(self) -> dict[QuorumKind, Rule | None]:
+        """The rule for each kind of quorum."""
+        return rules_by_kind(self.rule, self.election_rule, self.commit_rule, self.read_rule, self.write_rule)
+
+    @cached_property
+    def servers(self) -> Servers:
+        """All servers, with witnesses and learners."""
+        if self.zones:
+            return tuple(server for servers in self.zones.values() for server in servers)
+        return tuple(self.weights or dict.fromkeys(self.names_in_rules))
+
+    @cached_property
+    def names_in_rules(self) -> Servers:
+        """The servers and zones that the rules name."""
+        systems = (
+            read_system(rule) if names_servers(rule) and isinstance(rule, str) else rule for rule in self.rules.values()
+        )
+        return tuple(name for system in systems if isinstance(system, QuorumSystem) for name in system.servers)
+
+    @property
+    def voters(self) -> Servers:
+        """The servers that are no learners."""
+        return tuple(server for server in self.servers if server not in self.learners)
+
+    @property
+    def leaders(self) -> Servers:
+        """The voters with a weight that store data."""
+        return tuple(server for server in self.voters if server not in self.witnesses and self.weights.get(server, 1))
+
+    @cached_property
+    def quorums(self) -> dict[QuorumKind, QuorumSystem]:
+        """The system for each kind of quorum."""
+        return {kind: self._system(rule) for kind, rule in self.rules.items()}
+
+    def _system(self, rule: Any) -> QuorumSystem:
+        if isinstance(rule, QuorumSystem):
+            return rule
+        if names_servers(rule):
+            return read_system(rule, self._weighted)
+        voters = [(self.weights.get(server, 1), server) for server in self.voters]
+        return at_least(executed(*function_of(rule), any_of(*voters).total), *voters)
+
+    def _weighted(self, name: str) -> list[Weighted]:
+        """Return the voters that a name in a rule stands for."""
+        if name in self.learners:
+            raise UsageError(f"invalid rule: it names the learner {name}; expected voters")
+        if name not in self.servers and name not in self.zones:
+            raise unknown_name("server or zone in a rule", name, (*self.zones, *self.servers))
+        servers = self.zones.get(name, (name,))
+        return [(self.weights.get(server, 1), server) for server in servers if server not in self.learners]
+
+    def with_replaced(self, servers: Sequence[str]) -> "Deployment":
+        """Return the deployment with a new server in the place of each of these. Raises UsageError."""
+        for server in servers:
+            if server not in self.servers:
+                raise unknown_name("server", server, self.servers)
+        names = dict(zip(dict.fromkeys(servers), new_names({*self.servers, *self.zones}), strict=False))
+
+        def renamed(old: Collection[str]) -> Servers:
+            return tuple(names.get(server, server) for server in old)
+
+        rules: dict[str, Any] = {}
+        if names.keys() & self.names_in_rules:
+            rules = {"rule": None} | {f"{kind}_rule": each.renamed(names) for kind, each in self.quorums.items()}
+        return replace(
+            self,
+            zones={zone: renamed(members) for zone, members in self.zones.items()},
+            weights=dict(zip(renamed(self.weights), self.weights.values(), strict=True)),
+            witnesses=renamed(self.witnesses),
+            learners=renamed(self.learners),
+            **rules,
+        )
+
+
+def names_servers(rule: Rule | None) -> bool:
+    """Return whether a rule is for one deployment, and not for every size. Raises UsageError for invalid text."""
+    return isinstance(rule, QuorumSystem) or (isinstance(rule, str) and is_expression(rule))
+
+
+def new_names(used: Collection[str]) -> Iterator[str]:
+    """Yield s0, s1, ... after the last such name in use."""
+    numbers = [int(name[1:]) for name in used if re.fullmatch(r"s[0-9]+", name)]
+    return (f"s{number}" for number in count(max(numbers, default=-1) + 1))
+
+
+def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
+    """Read a placement of servers in zones.
+
+    Args:
+        text: For each zone, a number of servers or their names, perhaps after a name for the zone: "2,2,1",
+            "east=2,west=1" or "east=a+b,west=c". By default, zones are z0, z1, ... and servers s0, s1, ...
+        earlier: The placement before a change. A zone with a number keeps its first servers.
+
+    Returns:
+        The servers of each zone. A zone without servers is left out.
+
+    Raises:
+        UsageError: The text is invalid.
+
+    Examples:
+        >>> read_zones("east=2,west=a+b")
+        {'east': ('s0', 's1'), 'west': ('a', 'b')}
+        >>> read_zones("1,2", earlier=read_zones("2,1"))
+        {'z0': ('s0',), 'z1': ('s2', 's3')}
+    """
+    earlier = earlier or {}
+    items = text.replace(" ", "").split(",")
+    if len(items) > MAX_SERVERS:
+        raise UsageError(f"invalid zones: expected at most {MAX_SERVERS}, got {len(items):,}")
+    names = new_names({*re.findall(NAME, text), *(server for servers in earlier.values() for server in servers)})
+    zones: dict[str, Servers] = {}
+    for position, item in enumerate(items):
+        found = re.fullmatch(rf"(?:({NAME})=)?(?:([0-9]{{1,3}})|({NAME}(?:\+{NAME})*))", item)
+        if not found:
+            raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
+        name, size, servers = found.groups()
+        zone = name or next(islice(earlier, position, None), f"z{position}")
+        if zone in zones:
+            raise UsageError(f"invalid zones {text!r}: the zone {zone} occurs twice")
+        kept = tuple(earlier.get(zone, ()))[: int(size or 0)]
+        zones[zone] = tuple(servers.split("+")) if servers else (*kept, *islice(names, int(size) - len(kept)))
+    if not any(zones.values()):
+        raise UsageError(f"invalid zones {text!r}: expected at least one server")
+    return {zone: servers for zone, servers in zones.items() if servers}

@@ -1,0 +1,121 @@
+"""The smallest deployment of equal voters that survives some losses, among clusters of every size.
+
+Only even placements count. Under a rule in n, a loss does more harm the more servers it takes; and no placement has
+fewer servers in its k largest zones than the even one. So the requirement is a formula in n, which Z3 decides.
+"""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, NamedTuple
+
+import z3
+
+from raftproof.errors import UsageError
+from raftproof.prove.queries import Query, ask
+from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, QuorumKind, required_overlaps, rules_by_kind
+from raftproof.prove.quorum.rule_sizes import QuorumRule, least_size, n, require_defined, sizes_of
+from raftproof.prove.quorum.search import Loss
+from raftproof.prove.quorum.survival import read_loss
+from raftproof.verdict import Verdict
+
+MAX_ZONES = 20
+
+
+class Placement(NamedTuple):
+    """The fewest servers in at most so many zones. The `verdict` is "refuted" if no number of servers is enough."""
+
+    zones: int
+    verdict: Verdict
+    servers: int | None = None
+
+    @property
+    def sizes(self) -> tuple[int, ...]:
+        """The servers in each zone."""
+        each, more = divmod(self.servers or 0, self.zones)
+        return tuple(filter(None, (each + (zone < more) for zone in range(self.zones))))
+
+
+@dataclass(frozen=True)
+class SmallestResult:
+    """The result of `smallest_deployment`: a placement for each number of zones, from 1."""
+
+    survive: tuple[Loss, ...]
+    placements: tuple[Placement, ...]
+    assumptions: tuple[str, ...]
+
+    @property
+    def smallest(self) -> Placement | None:
+        """The placement with the fewest servers, and then with the fewest zones."""
+        found = (placement for placement in self.placements if placement.servers)
+        return min(found, key=lambda placement: placement.servers or 0, default=None)
+
+    @property
+    def verdict(self) -> Verdict:
+        """ "proved" if `smallest` is proved to be that, "refuted" if there is none, or "inconclusive"."""
+        if any(placement.verdict == "inconclusive" for placement in self.placements):
+            return "inconclusive"
+        return "proved" if self.smallest else "refuted"
+
+
+def smallest_deployment(
+    survive: Iterable[Loss | str],
+    max_zones: int = 5,
+    rule: QuorumRule | None = None,
+    *,
+    election_rule: QuorumRule | None = None,
+    commit_rule: QuorumRule | None = None,
+    read_rule: QuorumRule | None = None,
+    write_rule: QuorumRule | None = None,
+) -> SmallestResult:
+    """Find the fewest servers whose quorums overlap, and that survive some losses.
+
+    Args:
+        survive: The losses, such as "zone+server".
+        max_zones: The most zones that are available.
+        rule: A rule in n for elections and commits, by default a majority.
+        election_rule: The rule for elections, instead of `rule`.
+        commit_rule: The rule for commits, instead of `rule`.
+        read_rule: The rule for clients that read the newest copy among a quorum.
+        write_rule: The rule for the writes of a store without elections.
+
+    Returns:
+        For each number of zones, the smallest placement, or a proof that there is none.
+
+    Raises:
+        UsageError: A loss or a rule is invalid.
+
+    Examples:
+        >>> [each.sizes for each in smallest_deployment(["zone+server"], max_zones=4).placements]
+        [(), (), (3, 3, 3), (2, 2, 2, 1)]
+    """
+    losses = tuple(map(read_loss, [survive] if isinstance(survive, str | Loss) else survive))
+    if not losses or not 1 <= max_zones <= MAX_ZONES:
+        raise UsageError(f"invalid requirement: expected a loss to survive, and 1 to {MAX_ZONES} zones")
+    rules = rules_by_kind(rule, election_rule, commit_rule, read_rule, write_rule)
+    sizes = {kind: sizes_of(each) for kind, each in rules.items()}
+    is_unsure = any(map(require_defined, sizes.values()))
+    formulas = {kind: each.formula for kind, each in sizes.items()}
+    placements = [
+        Placement(zones, "inconclusive") if is_unsure else smallest_in(zones, formulas, losses)
+        for zones in range(1, max_zones + 1)
+    ]
+    assumptions = [
+        "all servers are voters of equal weight, and the members do not change",
+        "a lost server stops and loses its disk, but does not lie; the others reach each other",
+    ]
+    return SmallestResult(losses, tuple(placements), (*assumptions, *[WITHOUT_ELECTIONS] * ("write" in rules)))
+
+
+def smallest_in(zones: int, sizes: Mapping[QuorumKind, Any], losses: Sequence[Loss]) -> Placement:
+    conditions = [sizes[each.first] + sizes[each.second] > n for each in required_overlaps(sizes, False)]
+    for loss in losses:
+        whole = min(loss.zones, zones)
+        lost = whole * (n / zones) + z3.If(n % zones < whole, n % zones, whole) + loss.servers
+        conditions += [n - lost >= size for size in sizes.values()]
+        conditions.append(lost < sizes["write" if "write" in sizes else "commit"])
+    is_enough = z3.And(conditions)
+    some = ask(Query("no number of servers is enough", z3.Not(is_enough), (n >= 1,), (("n", n),)))
+    if some.verdict != "refuted":
+        return Placement(zones, "refuted" if some.verdict == "proved" else "inconclusive")
+    least = least_size(is_enough, some.values["n"])
+    return Placement(zones, ask(Query("no fewer are", z3.Not(is_enough), (n >= 1, n < least))).verdict, least)

@@ -1,0 +1,262 @@
+"""Check one deployment: do its quorums overlap, which failures does it survive, and how probably?"""
+
+import re
+import time
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from fractions import Fraction
+from typing import Literal, NamedTuple
+
+from raftproof.errors import UsageError, unknown_name
+from raftproof.prove.quorum.deployments import Deployment
+from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
+from raftproof.prove.quorum.search import Failure, Loss, Search, SearchLimitError, Servers, ZoneRisk
+from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of
+from raftproof.prove.results import Outcome, verdict_of
+from raftproof.verdict import Verdict
+from raftproof.wording import listed
+
+Ability = Literal["elect", "commit", "read", "write", "keep all writes"]
+"""What the servers that are left may be able to do. The last one is about acknowledged writes."""
+
+ABILITY_OF: dict[QuorumKind, Ability] = {"election": "elect", "commit": "commit", "read": "read", "write": "write"}
+
+USUAL_LOSSES = (Loss(servers=1), Loss(zones=1), Loss(zones=1, servers=1))
+
+Probability = Fraction | float | str
+"""A number from 0 to 1; as text also a percentage. A float stands for its shortest decimal digits."""
+
+Failures = dict[Ability, Failure | None]
+"""For each ability, the smallest failure that ends it; None if it survives."""
+
+
+class SplitQuorums(NamedTuple):
+    """Two quorums that break an overlap."""
+
+    overlap: Overlap
+    first: Servers
+    second: Servers
+
+    def __str__(self) -> str:
+        first, second = ("{" + ", ".join(servers) + "}" for servers in (self.first, self.second))
+        relation = "share only witnesses" if set(self.first) & set(self.second) else "are disjoint"
+        if self.overlap.first == self.overlap.second:
+            return f"the {self.overlap.noun(self.overlap.first)}s {first} and {second} {relation}"
+        return f"the {self.overlap.first} quorum {first} and the {self.overlap.second} quorum {second} {relation}"
+
+
+@dataclass(frozen=True)
+class DeploymentResult:
+    """The result of `check_deployment`.
+
+    Attributes:
+        verdict: "proved" if the quorums overlap, and the required losses are survived. Otherwise "refuted"; "vacuous"
+            if some kind has no quorum at all; "inconclusive" if the search has reached its limit. Then answers lack.
+        outcomes: The overlaps and the requirements.
+        counterexample: Two quorums that do not overlap.
+        failures: For each loss and ability, the smallest failure that ends the ability.
+        resilience: For each ability, how many servers may fail, whichever they are; -1 if it is always lacking.
+        availability: The exact probability of each ability, and under "serve" that of all quorums at once.
+    """
+
+    deployment: Deployment
+    verdict: Verdict = "inconclusive"
+    outcomes: list[Outcome] = field(default_factory=list)
+    counterexample: SplitQuorums | None = None
+    failures: dict[Loss, Failures] = field(default_factory=dict)
+    resilience: dict[Ability, int] = field(default_factory=dict)
+    availability: dict[str, Fraction] = field(default_factory=dict)
+
+    def survives(self, loss: Loss | str) -> bool:
+        """Return whether all abilities survive a loss: a usual or a required one. Raises KeyError for another."""
+        return not any(self.failures[read_loss(loss)].values())
+
+    @property
+    def assumptions(self) -> list[str]:
+        """What the verdict rests on."""
+        independence = "zones and servers fail independently" if self.availability else None
+        return list(filter(None, ["the members do not change", *assumptions_of(self.deployment), independence]))
+
+
+def assumptions_of(deployment: Deployment) -> Iterator[str]:
+    yield "a lost server stops and loses its disk, but does not lie; the others reach each other"
+    if "write" in deployment.quorums:
+        yield WITHOUT_ELECTIONS
+    if deployment.witnesses:
+        yield "a witness stores no data and never leads; in an election, a server with data has as new a log"
+    if deployment.learners:
+        yield "a learner may lack any write"
+
+
+def check_deployment(
+    deployment: Deployment,
+    survive: Iterable[Loss | str] = (),
+    server_failure: Probability | Mapping[str, Probability] | None = None,
+    zone_failure: Probability | Mapping[str, Probability] | None = None,
+) -> DeploymentResult:
+    """Check that the quorums of a deployment overlap, and find out which failures it survives.
+
+    Args:
+        deployment: The servers and their rules.
+        survive: The losses that it must survive, such as "zone", "zone+server" or "2 servers".
+        server_failure: The probability that a server is down, for all of them or by name.
+        zone_failure: The same for whole zones. With either, the result has the availability.
+
+    Returns:
+        The verdict, and the answers for a server, a zone, both, and the required losses.
+
+    Raises:
+        UsageError: A loss or a probability is invalid.
+
+    Examples:
+        >>> from raftproof.prove import read_zones
+        >>> result = check_deployment(Deployment(read_zones("2,2,1")), survive=["zone"], server_failure=0.1)
+        >>> result.verdict, result.survives("zone+server"), float(result.availability["serve"])
+        ('proved', False, 0.99144)
+    """
+    required = required_losses(deployment, survive)
+    risks = (
+        None if server_failure is None and zone_failure is None else risks_of(deployment, server_failure, zone_failure)
+    )
+    result = DeploymentResult(deployment)
+    search = Search()
+    splits = []
+    try:
+        for outcome, split in check_overlaps(search, deployment):
+            result.outcomes.append(outcome)
+            splits += [split] if split else []
+        for loss in dict.fromkeys((*usual_losses(deployment), *required)):
+            started = time.perf_counter()
+            result.failures[loss] = failures_of(search, deployment, loss)
+            if loss in required:
+                result.outcomes.append(survival_outcome(loss, result.failures[loss], time.perf_counter() - started))
+        for ability, fatal in fatal_sets(deployment).items():
+            smallest = search.smallest_quorum(fatal)
+            result.resilience[ability] = len(deployment.servers) if smallest is None else len(smallest) - 1
+        if risks:
+            result.availability.update(availability_of(search, deployment, risks))
+    except SearchLimitError:
+        result.outcomes.append(LIMIT_REACHED)
+    verdict = verdict_of(result.outcomes)
+    if verdict == "proved" and not all(each.is_quorum(deployment.servers) for each in deployment.quorums.values()):
+        verdict = "vacuous"
+    return replace(result, verdict=verdict, counterexample=splits[0] if splits else None)
+
+
+LIMIT_REACHED = Outcome("All questions are answered", "", "", "inconclusive", 0, "the search has reached its limit")
+
+
+def usual_losses(deployment: Deployment) -> list[Loss]:
+    return [loss for loss in USUAL_LOSSES if deployment.zones or not loss.zones]
+
+
+def required_losses(deployment: Deployment, survive: Iterable[Loss | str]) -> list[Loss]:
+    losses = [read_loss(loss) for loss in ([survive] if isinstance(survive, str | Loss) else survive)]
+    if not deployment.zones and any(loss.zones for loss in losses):
+        raise UsageError("invalid requirement: it is about zones, but the deployment has none")
+    return losses
+
+
+def read_loss(loss: Loss | str) -> Loss:
+    """Read a text such as "zone+server" or "2 zones". Raises UsageError."""
+    if isinstance(loss, Loss):
+        return loss
+    items = [re.fullmatch(r"\s*([0-9]{0,3})[ -]?(zone|server)s?\s*", item) for item in loss.split("+")]
+    counts = {item[2]: int(item[1] or 1) for item in items if item}
+    if len(counts) != len(items):
+        raise UsageError(f"invalid loss {loss!r}: expected server, zone, zone+server, or with numbers such as 2servers")
+    return Loss(counts.get("zone", 0), counts.get("server", 0))
+
+
+def check_overlaps(search: Search, deployment: Deployment) -> Iterator[tuple[Outcome, SplitQuorums | None]]:
+    quorums = deployment.quorums
+    for overlap in required_overlaps(quorums, quorums.get("election") == quorums.get("commit")):
+        started = time.perf_counter()
+        split = split_quorums(search, overlap, deployment, deployment)
+        verdict: Verdict = "refuted" if split else "proved"
+        seconds = time.perf_counter() - started
+        yield Outcome(overlap.name, f"So {overlap.reason}.", overlap.source, verdict, seconds, str(split or "")), split
+
+
+def split_quorums(search: Search, overlap: Overlap, one: Deployment, other: Deployment) -> SplitQuorums | None:
+    """Return a quorum of each deployment that break an overlap. A witness has no copy for a reader."""
+    useless = {*one.witnesses, *other.witnesses} if "read" in (overlap.first, overlap.second) else ()
+    pair = search.disjoint_quorums(one.quorums[overlap.first], other.quorums[overlap.second], useless)
+    return pair and SplitQuorums(overlap, *pair)
+
+
+def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
+    """Return for each ability the sets of servers whose loss ends it, as the quorums of a system."""
+    quorums = deployment.quorums
+    if deployment.witnesses:
+        quorums = {kind: all_of(system, any_of(*deployment.leaders)) for kind, system in quorums.items()}
+    fatal = {ABILITY_OF[kind]: system.dual() for kind, system in quorums.items()}
+    # A write may be on just one quorum, and its witnesses have no copy.
+    acknowledging = quorums["write" if "write" in quorums else "commit"]
+    return fatal | {"keep all writes": acknowledging.given(deployment.witnesses, True)}
+
+
+def failures_of(search: Search, deployment: Deployment, loss: Loss) -> Failures:
+    zones = deployment.zones or {"": deployment.servers}
+    fatal = fatal_sets(deployment)
+    found = {system: search.smallest_failure(system, zones, loss) for system in set(fatal.values())}
+    return {ability: found[system] for ability, system in fatal.items()}
+
+
+def inability(failures: Failures) -> tuple[str, Failure] | None:
+    """Return the smallest of the failures, after a sentence about it; None if all abilities survive."""
+    smallest = min(filter(None, failures.values()), key=lambda failure: failure.size, default=None)
+    if smallest is None:
+        return None
+    lacking = listed([ability for ability, failure in failures.items() if failure == smallest], "or")
+    when = f"without {listed((*smallest.zones, *smallest.servers))}" if smallest.lost else "even with all servers"
+    return f"{when}, it cannot {lacking}", smallest
+
+
+def survival_outcome(loss: Loss, failures: Failures, seconds: float) -> Outcome:
+    meaning = "The other servers have every kind of quorum, and every acknowledged write."
+    detail, failure = inability(failures) or ("", None)
+    return Outcome(f"It survives the loss of {loss}", meaning, "", "refuted" if failure else "proved", seconds, detail)
+
+
+def availability_of(search: Search, deployment: Deployment, risks: Sequence[ZoneRisk]) -> dict[str, Fraction]:
+    fatal = fatal_sets(deployment)
+    stopping = dict.fromkeys(system for ability, system in fatal.items() if ability != "keep all writes")
+    systems: dict[str, QuorumSystem] = {"serve": any_of(*stopping), **{str(name): fatal[name] for name in fatal}}
+    found = {system: 1 - search.probability(system, risks) for system in set(systems.values())}
+    return {name: found[system] for name, system in systems.items()}
+
+
+def risks_of(
+    deployment: Deployment,
+    server_failure: Probability | Mapping[str, Probability] | None,
+    zone_failure: Probability | Mapping[str, Probability] | None,
+) -> list[ZoneRisk]:
+    if zone_failure is not None and not deployment.zones:
+        raise UsageError("invalid probability of a zone's failure: the deployment has no zones")
+    of_servers = probabilities("server", deployment.servers, server_failure)
+    of_zones = probabilities("zone", tuple(deployment.zones), zone_failure)
+    zones = deployment.zones or {"": deployment.servers}
+    return [
+        ZoneRisk(of_zones.get(zone, Fraction(0)), {server: of_servers[server] for server in servers})
+        for zone, servers in zones.items()
+    ]
+
+
+def probabilities(
+    kind: str, names: Sequence[str], given: Probability | Mapping[str, Probability] | None
+) -> dict[str, Fraction]:
+    by_name = given if isinstance(given, Mapping) else dict.fromkeys(names, 0 if given is None else given)
+    for name in by_name:
+        if name not in names:
+            raise unknown_name(kind, name, names)
+    return {name: read_probability(by_name.get(name, 0)) for name in names}
+
+
+def read_probability(value: Probability) -> Fraction:
+    """Raises UsageError. The digits are limited, because exact products have as many for each server."""
+    found = re.fullmatch(r"([0-9]{0,3}\.?[0-9]{1,20}(?:e-[0-9]{1,2})?|[0-9]{1,20}/[1-9][0-9]{0,19})(%?)", str(value))
+    probability = Fraction(found[1]) / (100 if found[2] else 1) if found else None
+    if probability is None or probability > 1:
+        raise UsageError(f"invalid probability {str(value)!r}: expected a number from 0 to 1, such as 0.001 or 0.1%")
+    return probability

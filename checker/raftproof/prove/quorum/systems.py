@@ -1,0 +1,144 @@
+"""Quorum systems as nested thresholds: at least so much weight of some servers, or of other systems.
+
+Majorities, weights (Gifford, "Weighted Voting for Replicated Data", 1979), joint consensus, ZooKeeper's groups and
+grids are all of this form. See Whittaker et al., "Read-Write Quorum Systems Made Practical" (2021).
+"""
+
+import keyword
+from bisect import bisect_left
+from collections.abc import Collection, Iterator, Mapping
+from functools import lru_cache
+from typing import TypeAlias
+
+import msgspec
+
+from raftspec import quorum
+
+Part: TypeAlias = "str | QuorumSystem"
+"""The name of a server, or a nested system."""
+
+Weighted: TypeAlias = "tuple[int, Part]"
+
+MAX_SUMMED_PARTS = 14
+
+
+class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
+    """A set of servers is a quorum if it satisfies parts with a total weight of at least `threshold`.
+
+    Make one with `at_least`, `majority_of`, `all_of` or `any_of`. Every superset of a quorum is a quorum.
+
+    Examples:
+        >>> joint = all_of(majority_of("a", "b", "c"), majority_of("b", "c", "d"))
+        >>> joint.is_quorum({"b", "c"}), joint.is_quorum({"a", "b"})
+        (True, False)
+        >>> print(at_least(3, (2, "a"), "b", "c", "d"))
+        majority(2*a, b, c, d)
+    """
+
+    threshold: int
+    parts: tuple[Weighted, ...]
+
+    @property
+    def total(self) -> int:
+        """The weight of all parts."""
+        return sum(weight for weight, _ in self.parts)
+
+    @property
+    def servers(self) -> tuple[str, ...]:
+        """The servers, in the order of their first occurrences."""
+        return tuple(dict.fromkeys(self.leaves()))
+
+    def leaves(self) -> Iterator[str]:
+        """Yield each occurrence of a server."""
+        for _, part in self.parts:
+            yield from [part] if isinstance(part, str) else part.leaves()
+
+    def is_quorum(self, servers: Collection[str]) -> bool:
+        """Return whether some servers include a quorum."""
+        return self.given(servers, True) is ALWAYS
+
+    def given(self, servers: Collection[str], are_in: bool) -> "QuorumSystem":
+        """Return the condition on the other servers, if these are in the set, or are not. It may be ALWAYS or NEVER."""
+        threshold = self.threshold
+        total = 0
+        parts = []
+        for weight, part in self.parts:
+            if not isinstance(part, str):
+                part = part.given(servers, are_in)
+            elif part in servers:
+                part = ALWAYS if are_in else NEVER
+            if part is ALWAYS:
+                threshold -= weight
+            elif part is not NEVER:
+                parts.append((weight, part))
+                total += weight
+        if threshold <= 0:
+            return ALWAYS
+        if total < threshold:
+            return NEVER
+        if len(parts) <= MAX_SUMMED_PARTS and total > 2 ** len(parts):
+            # With large weights, most thresholds mean the same as the next sum. The search should see that.
+            sums = subset_sums(tuple(weight for weight, _ in parts))
+            threshold = sums[bisect_left(sums, threshold)]
+        return QuorumSystem(threshold, tuple(parts))
+
+    def dual(self) -> "QuorumSystem":
+        """Return the system of the sets that meet every quorum: without such a set, no quorum is left."""
+        parts = tuple((weight, part if isinstance(part, str) else part.dual()) for weight, part in self.parts)
+        return QuorumSystem(self.total - self.threshold + 1, parts)
+
+    def renamed(self, names: Mapping[str, str]) -> "QuorumSystem":
+        """Return the same system with new names for some servers."""
+        parts = tuple(
+            (weight, names.get(part, part) if isinstance(part, str) else part.renamed(names))
+            for weight, part in self.parts
+        )
+        return QuorumSystem(self.threshold, parts)
+
+    def __str__(self) -> str:
+        """Return an expression that can be given as a rule."""
+        parts = [f"{weight}*{text_of(part)}" if weight != 1 else text_of(part) for weight, part in self.parts]
+        functions = {1: "any", self.total: "all"}
+        if self.total > 2:
+            functions[quorum.majority(self.total)] = "majority"
+        if self.threshold in functions:
+            return f"{functions[self.threshold]}({', '.join(parts)})"
+        return f"at_least({', '.join([str(self.threshold), *parts])})"
+
+
+ALWAYS = QuorumSystem(0, ())
+NEVER = QuorumSystem(1, ())
+
+
+@lru_cache(maxsize=256)
+def subset_sums(weights: tuple[int, ...]) -> list[int]:
+    sums = {0}
+    for weight in weights:
+        sums |= {each + weight for each in sums}
+    return sorted(sums)
+
+
+def text_of(part: Part) -> str:
+    is_plain = not isinstance(part, str) or (part.isidentifier() and not keyword.iskeyword(part))
+    return str(part) if is_plain else repr(part)
+
+
+def at_least(threshold: int, *parts: "Part | Weighted") -> QuorumSystem:
+    """Return the system that needs so many of the parts. A part may be a pair of a weight and a part."""
+    weighted = (part if isinstance(part, tuple) else (1, part) for part in parts)
+    return QuorumSystem(threshold, tuple((weight, part) for weight, part in weighted if weight > 0))
+
+
+def majority_of(*parts: "Part | Weighted") -> QuorumSystem:
+    """Return the system that needs more than half of the weight of the parts."""
+    return at_least(quorum.majority(any_of(*parts).total), *parts)
+
+
+def all_of(*parts: "Part | Weighted") -> QuorumSystem:
+    """Return the system that needs every part, and at least one. With two majorities, that is joint consensus."""
+    return at_least(max(1, any_of(*parts).total), *parts)
+
+
+def any_of(*parts: "Part | Weighted") -> QuorumSystem:
+    """Return the system that needs one of the parts."""
+    return at_least(1, *parts)

@@ -1,0 +1,126 @@
+"""From two disjoint quorums to an exploration in which the real core has two leaders, or loses an entry.
+
+Each behaviour is known in advance. The bounds keep just its links and candidates, so that it is found soon.
+"""
+
+import shlex
+from collections.abc import Collection, Iterator, Sequence
+from itertools import combinations
+from typing import Any, NamedTuple
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftproof.prove import DeploymentResult, RuleResult
+from raftproof.prove.quorum.rule_sizes import executed, function_of
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.own_quorums import quorum_test
+from raftspec.properties import ELECTION_SAFETY, LEADER_COMPLETENESS
+
+
+class Demonstration(NamedTuple):
+    """An exploration that violates a property."""
+
+    bounds: Bounds
+    violated: str
+
+    @property
+    def command(self) -> str:
+        options = f"{self.bounds.as_options()} --mode covering"
+        return f"raftproof check {options} --property {shlex.quote(self.violated)}"
+
+
+class Cluster(NamedTuple):
+    """The first voters, the servers that can join, and their rules. A quorum is a list; its first server leads it."""
+
+    election_rule: str
+    commit_rule: str
+    servers: int
+    spares: int = 0
+
+    def two_leaders(self, one: Sequence[int], other: Sequence[int]) -> Demonstration:
+        return Demonstration(self._bounds([one, other], terms=1), ELECTION_SAFETY.name)
+
+    def lost_entry(self, committing: Sequence[int], electing: Sequence[int], changes: int = 0) -> Demonstration:
+        """A leader commits an entry, perhaps a change, without some servers. Then these elect one of themselves."""
+        stars = [self._with_helpers(committing, electing, changes), electing]
+        bounds = self._bounds(stars, candidates={1: committing[0], 2: electing[0]}, changes=changes)
+        return Demonstration(bounds, LEADER_COMPLETENESS.name)
+
+    def _with_helpers(self, group: Sequence[int], others: Sequence[int], changes: int) -> list[int]:
+        """Add the others that the first leader needs: for its election, and for the commit before a change.
+
+        The next candidate is always among them, because it must learn the term.
+        """
+        voters = frozenset(range(self.servers))
+        rules = [self.election_rule, self.commit_rule] if changes else [self.election_rule]
+        tests = [quorum_test(rule, self.servers) for rule in rules]
+        groups = [[*group, *others[:count]] for count in range(1, len(others) + 1)]
+        return next((each for each in groups if all(test(voters & {*each}, voters) for test in tests)), groups[-1])
+
+    def _bounds(self, stars: Collection[Sequence[int]], **more: Any) -> Bounds:
+        """In each star, the first server has a link to the others."""
+        links = {frozenset((star[0], other)) for star in stars for other in star}
+        pairs = combinations(range(self.servers + self.spares), 2)
+        cut = tuple(pair for pair in pairs if frozenset(pair) not in links)
+        return Bounds(**self._asdict(), entries=0, cut=cut, **more)
+
+
+def demonstration_of_rule(result: RuleResult) -> Demonstration | None:
+    """Return the smallest demonstration for a refuted rule in n, given as text; None if the core can run none."""
+    if result.verdict != "refuted" or "election" not in result.rules:
+        return None
+    election, commit = (result.rules[kind].replace("majority(n)", "n // 2 + 1") for kind in ("election", "commit"))
+    clusters = [Cluster(election, commit, servers) for servers in range(2, MAX_SERVERS + 1)]
+    kinds = [with_fixed_members] if result.fixed_members else [with_fixed_members, with_a_change]
+    return next((found for kind in kinds for cluster in clusters for found in kind(cluster)), None)
+
+
+def sizes(cluster: Cluster) -> tuple[int, int]:
+    """Return the sizes of an election quorum and a commit quorum. A server always counts itself."""
+    rules = (cluster.election_rule, cluster.commit_rule)
+    election, commit = (max(1, executed(*function_of(rule), cluster.servers)) for rule in rules)
+    return election, commit
+
+
+def with_fixed_members(cluster: Cluster) -> Iterator[Demonstration]:
+    election, commit = sizes(cluster)
+    electing = range(cluster.servers - election, cluster.servers)
+    if 2 * election <= cluster.servers:
+        yield cluster.two_leaders(range(election), electing)
+    if election + commit <= cluster.servers:
+        yield cluster.lost_entry(range(commit), electing)
+
+
+def with_a_change(large: Cluster) -> Iterator[Demonstration]:
+    """The last server is removed or added. The servers that miss the change elect under the old rule.
+
+    Election quorums need no such case: if they overlap in both clusters, they also do across the change.
+    """
+    small = large._replace(servers=large.servers - 1, spares=1)
+    election, commit = sizes(large)
+    small_election, small_commit = sizes(small)
+    electing = range(large.servers - election, large.servers)
+    if commit <= large.servers and small_commit + election <= large.servers:
+        yield large.lost_entry(range(small_commit), electing, changes=1)
+    others = small.servers - small_election
+    if others > 0 and small_commit <= small.servers and commit <= others + 1:
+        yield small.lost_entry([*range(others), small.servers], range(others, small.servers), changes=1)
+
+
+def demonstration_of_deployment(result: DeploymentResult) -> Demonstration | None:
+    """Return the demonstration of two disjoint quorums, if the core can run it. It numbers the voters in order."""
+    split = result.counterexample
+    voters = result.deployment.voters
+    if split is None or split.overlap.first != "election" or not 2 <= len(voters) <= MAX_SERVERS:
+        return None
+    names = {server: f"s{number}" for number, server in enumerate(voters)}
+    systems = [result.deployment.quorums[kind].renamed(names) for kind in ("election", "commit")]
+    # An empty quorum stands for any single server.
+    electing = [voters.index(server) for server in split.first] or [0]
+    unused = [number for number in range(len(voters)) if number not in electing]
+    second = [voters.index(server) for server in split.second] or unused[:1]
+    if not second or not all(system.parts for system in systems):
+        return None
+    cluster = Cluster(str(systems[0]), str(systems[1]), len(voters))
+    if split.overlap.second == "election":
+        return cluster.two_leaders(electing, second)
+    return cluster.lost_entry(second, electing)

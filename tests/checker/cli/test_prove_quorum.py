@@ -1,0 +1,183 @@
+"""`raftproof prove quorum`: questions that operators and designers have asked in public, each by one command."""
+
+import json
+import shlex
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+from raftproof.cli.main import main
+
+REGIONS = "majority(z0), majority(z1), majority(z2)"
+ROWS = "any(all(a,b,c), all(d,e,f), all(g,h,i))"
+COLUMNS = "any(all(a,d,g), all(b,e,h), all(c,f,i))"
+
+QUESTIONS = {
+    "Commit with half of an even cluster? (rabbitmq/ra #500)": [
+        ("--commit-rule (n+1)//2 --fixed-members", 0, ["PROVED for fixed members only"]),
+        ("--commit-rule (n+1)//2", 1, ["also fails for n = 3, 5,", "also fails for n = 4, 6,"]),
+    ],
+    "Five servers in two sites? (etcd-io/website #779)": [
+        ("--zones 3,2 --survive zone", 1, ["without z0, it cannot elect, commit or keep all writes"]),
+    ],
+    "2-2-1 in three zones? (hashicorp/web-unified-docs #1705)": [
+        ("--zones 2,2,1 --survive zone", 0, ["of a zone, but not of a zone and a server", "no: z0, s2"]),
+    ],
+    "Add first or remove first? (cockroach #12768)": [
+        ("--zones 1,1,1 --replace s0", 0, ["✗ add first", "✗ remove first", "✓ joint consensus"]),
+        ("--zones 1,1,1 --replace s0 --no-joint", 1, ["✗ every other order"]),
+    ],
+    "Does the data survive one of two sites? (etcd #11506)": [
+        ("--zones 2,2", 0, ["a zone no: z0 no: z0 yes"]),
+        ("--zones 3,2", 0, ["a zone no: z0 no: z0 no: z0"]),
+    ],
+    "2-2 and a witness? (dragonboat #106)": [("--zones 2,2,1 --witness s4", 0, ["a zone yes yes no: z0"])],
+    "Is 2f+1 a Byzantine quorum? (celo-blockchain #253)": [
+        ("--rule 2*((n-1)//3)+1 --byzantine (n-1)//3", 1, ["also fails for n = 3, 5, 6"]),
+        ("--rule '2*((n-1)//3)+1 if n>3 else n' --byzantine (n-1)//3", 1, ["with 5 servers", "which may be faulty"]),
+        ("--rule (2*n+2)//3 --byzantine (n-1)//3", 0, ["overlap in a correct server in clusters of every size"]),
+    ],
+    "Is (n+1)/2 a majority? (docker/docs #10290)": [("--rule (n+1)//2", 1, ["with 2 servers, {s0} and {s1}"])],
+    "Aurora": [("--zones 2,2,2 --read-rule 3 --write-rule 4", 0, ["a zone and a server yes no: z0, s2 yes"])],
+    "ZooKeeper's three groups of three": [
+        (f"--zones 3,3,3 --rule 'majority({REGIONS})' --survive zone+server", 0, ["PROVED"]),
+        ("--rule 'majority(majority(a,b,c), majority(d,e,f), majority(g,h,i))'", 0, ["any servers, up to 3 3 3"]),
+    ],
+    "FlexiRaft: one of three regions commits": [
+        (f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'all({REGIONS})'", 0, ["PROVED"]),
+        (f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'at_least(2, {REGIONS})'", 1, ["disjoint"]),
+    ],
+    "Flexible Paxos: a grid": [
+        (f"--read-rule '{ROWS}' --write-rule '{COLUMNS}'", 0, ["✓ Any read quorum and any write quorum"]),
+        (
+            f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'",
+            1,
+            ["✗ Any two election quorums", "✓ Any election quorum and any commit quorum"],
+        ),
+    ],
+    "Fast Paxos": [("--fast-rule (3*n+3)//4", 0, ["PROVED"]), ("--fast-rule 2*n//3+1", 1, ["with 7 servers"])],
+    "Others": [
+        ("--smallest --survive zone+server --max-zones 3", 0, ["has 9 servers: 3,3,3"]),
+        ("--smallest --survive zone --max-zones 2", 1, ["none, with any number of servers"]),
+        ("--zones 1,1,1 --server-failure 1%", 0, ["Availability: 99.9702%", "2.61 hours a year"]),
+        ("--zones 1,1,1 --server-failure s0=1,0.5 --zone-failure z1=0", 0, ["Availability: 25%"]),
+        ("--zones 2,2 --learner s3 --weights 2,1,2,1", 0, ["majority(2*s0, s1, 2*s2)"]),
+        ("--zones us-1a=2,us-1b=1 --rule \"any('us-1a') and s2\"", 0, ["all(any(s0, s1), s2)"]),
+        ("--zones 3 --to 3,3,3 --survive zone", 1, ["✗ the first deployment"]),
+        ("--rule 'majority(a,b,c)' --to-rule 'majority(b,c,d)'", 0, ["✗ in one step", "✓ joint consensus"]),
+        ("--rule 'majority(a,b,c)' --replace a", 0, ["majority(s0, b, c)"]),
+        ("--zones 9,9,9,9,9 --survive 2zones+4servers", 0, ["any servers, up to 22 22 22"]),
+    ],
+}
+
+
+def run(options: str, capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str]:
+    code = main(["prove", "quorum", *shlex.split(options)])
+    return code, *capsys.readouterr()
+
+
+@pytest.mark.parametrize(("options", "code", "says"), [each for commands in QUESTIONS.values() for each in commands])
+def test_a_question(options: str, code: int, says: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+    found, out, err = run(options, capsys)
+    assert (found, err) == (code, "")
+    for text in [*says, "Assumed: -"]:
+        assert text in " ".join(out.split())
+    found, out, _ = run(f"{options} --json -", capsys)
+    assert found == code
+    assert json.loads(out)["assumptions"]
+
+
+@pytest.mark.parametrize(
+    ("options", "says"),
+    [
+        ("--zones ''", "invalid zone ''"),
+        ("--zones 2,,1", "invalid zone '' in '2,,1'"),
+        ("--zones 2,-1", "invalid zone '-1'"),
+        ("--zones 0", "at least one server"),
+        ("--zones 99,99", "expected 1 to 100 servers, got 198"),
+        ("--zones a+b,a", "a occurs twice"),
+        ("--zones x=1,x=1", "the zone x occurs twice"),
+        ("--zones n+m", "invalid name 'n'"),
+        ("--zones 2,1 --witness s3", "unknown server 's3'"),
+        ("--zones 2,1 --witness s1 --learner s1", "not both"),
+        ("--zones 1 --witness s0", "nobody has a vote"),
+        ("--zones 2,1 --weights 1,2", "one for each of 3 servers"),
+        ("--zones 2,1 --rule 'majority(s0, s1, t2)'", "unknown server or zone in a rule 't2'"),
+        ("--zones 2,1 --rule 'any(s0, s1)' --learner s1", "names the learner s1"),
+        ("--zones 2,1 --rule z0", "does not say how many"),
+        ("--zones 2,1 --rule '1//(n-3)'", "divides by zero"),
+        ("--rule 'majority(a, b'", "syntax error"),
+        ("--rule 'majority()'", "expected majority(...)"),
+        ("--rule 'most(a, b)'", "expected majority(...)"),
+        ("--rule 'majority(a, 2)'", "invalid '2' in the rule"),
+        ("--rule 'at_least(a, b)'", "invalid 'a' in the rule"),
+        ("--rule 'any(\"a b\")'", "invalid name 'a b'"),
+        (f"--rule '{'any(' * 30}a{')' * 30}'", "at most 20 levels"),
+        ("--rule 'any(a, b)' --survive zone", "the deployment has none"),
+        ("--zones 2,1 --survive rack", "invalid loss 'rack'"),
+        ("--zones 2,1 --survive zone+zone", "invalid loss"),
+        ("--zones 2,1 --server-failure 2", "invalid probability '2'"),
+        ("--zones 2,1 --server-failure nan", "invalid probability"),
+        ("--zones 2,1 --zone-failure east=0.1", "unknown zone 'east'"),
+        ("--survive zone", "give --zones"),
+        ("--witness s0", "give --zones"),
+        ("--replace s0", "give --zones"),
+        ("--smallest", "expected a loss to survive"),
+        ("--smallest --survive zone --zones 1,1", "--zones is for one deployment"),
+        ("--smallest --survive zone --rule 'any(a, b)'", "expected an expression of n"),
+        ("--zones 2,1 --byzantine 1", "--byzantine is for every size"),
+        ("--zones 2,1 --no-joint", "--no-joint is for a change"),
+        ("--zones 2,1 --to 2,1", "expected other voters"),
+        ("--zones a+b,c --to a,b+c", "b cannot change its zone"),
+        ("--zones 2,1 --replace s7", "unknown server 's7'"),
+        ("--zones 2,1 --replace s0 --to 1,1", "cannot be combined"),
+        ("--rule 'any(a, b)' --to a,b", "zones in both or none"),
+        ("--rule n --write-rule 1", "without elections"),
+        ("--zones 2,1 --picture /dev/null/x.svg", "cannot write"),
+    ],
+)
+def test_invalid_input_gets_one_line(options: str, says: str, capsys: pytest.CaptureFixture[str]) -> None:
+    code, out, err = run(options, capsys)
+    assert (code, out, len(err.splitlines())) == (2, "", 1)
+    assert says in err
+
+
+@pytest.mark.thorough(but=["[--rule (n", "[--commit-rule (n+1)//2-", "weights"])
+@pytest.mark.parametrize(
+    ("options", "violated"),
+    [
+        ("--rule (n+1)//2", "Election Safety"),
+        ("--rule 0", "Election Safety"),
+        ("--rule 'n//2+1 if n<8 else 4'", "Election Safety"),
+        ("--commit-rule (n+1)//2", "Leader Completeness"),
+        ("--commit-rule '(n+1)//2 if n>=4 else n//2+1'", "Leader Completeness"),
+        ("--commit-rule 1", "Leader Completeness"),
+        ("--election-rule n-1 --commit-rule 1 --fixed-members", "Election Safety"),
+        ("--weights 3,1,1,1 --rule n//2", "Election Safety"),
+        (f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'", "Election Safety"),
+        (f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'majority({REGIONS})'", "Leader Completeness"),
+    ],
+)
+def test_the_printed_command_shows_the_harm(
+    options: str, violated: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
+    code, out, _ = run(options, capsys)
+    [command] = [line for line in out.splitlines() if line.startswith("  raftproof check ")]
+    assert code == main([*shlex.split(command)[1:], "--save", str(tmp_path)]) == 1
+    assert f"{violated} is violated after" in capsys.readouterr().out
+    [saved] = [file for file in tmp_path.glob("*.json") if ".itf" not in file.name]
+    assert main(["replay", str(saved)]) == 1
+
+
+def test_safe_rules_hold_in_the_core(capsys: pytest.CaptureFixture[str]) -> None:
+    bounds = ["--terms", "1", "--entries", "0", "--crashes", "0"]
+    assert main(["check", *bounds, "--election-rule", "n", "--commit-rule", "any(s0, s1)"]) == 0
+    assert "Refines the Specification" not in capsys.readouterr().out
+
+
+@pytest.mark.parametrize("options", ["--zones 2,2,1 --witness s4", "--rule 'any(a, b)'", "--zones 1,1,1 --replace s0"])
+def test_a_picture_shows_the_cause(options: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    run(f"{options} --picture {tmp_path}/picture.svg", capsys)
+    texts = {element.text for element in ElementTree.parse(tmp_path / "picture.svg").iter()}
+    assert texts & {"✗ z0", "quorum 2"}

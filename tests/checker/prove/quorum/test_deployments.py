@@ -1,0 +1,293 @@
+"""Every kind of answer about deployments, against trying all sets of up to eight servers."""
+
+from collections.abc import Iterator
+from fractions import Fraction
+from itertools import pairwise, permutations, product
+from random import Random
+from typing import Any
+
+import pytest
+from hypothesis import assume, given
+from hypothesis import strategies as st
+
+from raftproof.errors import UsageError
+from raftproof.prove import (
+    Deployment,
+    Loss,
+    check_deployment,
+    check_quorum_rule,
+    majority_of,
+    plan_change,
+    read_zones,
+    smallest_deployment,
+)
+from raftproof.prove.quorum import search
+from raftproof.prove.quorum.rule_text import RuleText
+from raftproof.prove.quorum.system_text import read_system
+from tests.checker.prove.quorum.brute_force import (
+    NAMES,
+    Case,
+    Set,
+    Test,
+    Tree,
+    cases,
+    overlap,
+    satisfies,
+    subsets,
+    text_of,
+    trees,
+    zones_of,
+)
+
+LOSSES = st.builds(Loss, st.integers(0, 2), st.integers(0, 2))
+PAIRS = [("election", "election"), ("election", "commit"), ("read", "commit"), ("read", "write")]
+RULES = [
+    ("n // 2 + 1", "n // 2 + 1"),
+    ("n // 2 + 1", "(n + 1) // 2"),
+    ("2 * n // 3 + 1", "(n + 2) // 3"),
+    ("(n + 1) // 2", "n"),
+    ("max(n - 1, 1)", "min(n, 2)"),
+]
+"""For elections and for commits."""
+
+
+@given(trees(NAMES, depth=3))
+def test_a_system_its_text_and_its_dual(tree: Tree) -> None:
+    system = read_system(text_of(tree))
+    assert read_system(str(system)) == system
+    for chosen in subsets(NAMES):
+        assert system.is_quorum(chosen) == satisfies(tree, chosen) != system.dual().is_quorum({*NAMES} - chosen)
+
+
+@given(cases())
+def test_overlaps(case: Case) -> None:
+    deployment, quorums = case
+    result = check_deployment(deployment)
+    is_safe = all(
+        overlap(quorums[a], quorums[b], deployment.servers, deployment.witnesses if a == "read" else ())
+        for a, b in PAIRS
+        if a in quorums and b in quorums
+    )
+    assert result.verdict == ("proved" if is_safe else "refuted")
+    if result.counterexample:
+        broken, first, second = result.counterexample
+        assert {*first} & {*second} <= ({*deployment.witnesses} if broken.first == "read" else set())
+        for kind, servers in ((broken.first, frozenset(first)), (broken.second, frozenset(second))):
+            assert [quorums[kind](chosen) for chosen in subsets(servers)].count(True) == 1, "a minimal quorum"
+
+
+@given(cases(), LOSSES)
+def test_smallest_failures_and_resilience(case: Case, required: Loss) -> None:
+    result = check_deployment(case.deployment, [required])
+    everyone = case.deployment.servers
+    for ability, most in result.resilience.items():
+        fatal = {lost for lost in subsets(everyone) if not case.can(ability, lost)}
+        assert most == min(map(len, fatal)) - 1
+        for loss, failures in result.failures.items():
+            sizes = [(causes, len(lost)) for causes, lost in case.failures(loss) if lost in fatal]
+            found = failures[ability]
+            assert (found and found.size[:2]) == min(sizes, default=None)
+            if found:
+                assert {*found.lost} == {*found.servers}.union(*(case.deployment.zones[zone] for zone in found.zones))
+                assert (found.size[0], frozenset(found.lost)) in set(case.failures(loss))
+                assert frozenset(found.lost) in fatal
+    assert (result.verdict == "proved") == (result.survives(required) and not result.counterexample)
+
+
+PROBABILITIES = st.fractions(0, 1, max_denominator=10)
+
+
+@given(cases(), st.lists(PROBABILITIES, min_size=8, max_size=8), PROBABILITIES)
+def test_availability(case: Case, of_servers: list[Fraction], of_zone: Fraction) -> None:
+    by_server = dict(zip(case.deployment.servers, of_servers, strict=False))
+    found = check_deployment(case.deployment, server_failure=by_server, zone_failure=of_zone).availability
+    quorums = found.keys() - {"serve", "keep all writes"}
+    assert found["serve"] == case.probability(quorums, by_server, of_zone)
+    assert found["keep all writes"] == case.probability(["keep all writes"], by_server, of_zone)
+
+
+def of_size(rule: str, voters: Set) -> Test:
+    size = RuleText(rule)(len(voters))
+    return lambda chosen: len(chosen & voters) >= size
+
+
+def quorums_of(rules: tuple[str, str], *voter_sets: Set) -> dict[str, Test]:
+    tests = {kind: [of_size(rule, each) for each in voter_sets] for kind, rule in zip(PAIRS[1], rules, strict=True)}
+    return {kind: lambda chosen, each=each: all(test(chosen) for test in each) for kind, each in tests.items()}  # type: ignore[misc]
+
+
+def survives(quorums: dict[str, Test], zones: dict[str, tuple[str, ...]], loss: Loss) -> bool:
+    case = Case(Deployment(zones), quorums)
+    everyone = frozenset(case.deployment.servers)
+    return all(
+        all(test(everyone - lost) for test in quorums.values()) and not quorums["commit"](lost)
+        for _, lost in case.failures(loss)
+    )
+
+
+def may_follow(before: dict[str, Test], after: dict[str, Test], names: str) -> bool:
+    """A quorum and its complement are enough to try."""
+    pairs = [*PAIRS[:2], ("commit", "election")]
+    return not any(before[a](some) and after[b](frozenset(names) - some) for a, b in pairs for some in subsets(names))
+
+
+@given(st.data(), st.sampled_from(RULES), st.builds(Loss, st.integers(0, 1), st.integers(0, 1)))
+def test_plans(data: st.DataObject, rules: tuple[str, str], loss: Loss) -> None:
+    names = NAMES[: data.draw(st.integers(3, 8))]
+    zones = data.draw(zones_of(names))
+    changed = data.draw(st.lists(st.sampled_from(names), min_size=1, max_size=4, unique=True))
+    added = data.draw(st.integers(0, len(changed)))
+    first, last = frozenset(names) - {*changed[:added]}, frozenset(names) - {*changed[added:]}
+    assume(first and last)
+    checked: dict[Any, bool] = {}
+
+    def is_allowed(*voter_sets: Set) -> bool:
+        if voter_sets not in checked:
+            quorums = quorums_of(rules, *voter_sets)
+            checked[voter_sets] = (
+                all(voter_sets) and survives(quorums, zones, loss) and may_follow(quorums, quorums, names)
+            )
+        return checked[voter_sets]
+
+    def works(path: list[tuple[Set, ...]]) -> bool:
+        steps = pairwise(path)
+        return all(is_allowed(*each) for each in path) and all(
+            may_follow(quorums_of(rules, *a), quorums_of(rules, *b), names) for a, b in steps
+        )
+
+    def path_of(order: Any) -> list[tuple[Set, ...]]:
+        return [(first ^ {*order[:length]},) for length in range(len(order) + 1)]
+
+    start, end = (
+        Deployment(
+            {zone: kept for zone, servers in zones.items() if (kept := tuple(s for s in servers if s in voters))},
+            election_rule=rules[0],
+            commit_rule=rules[1],
+        )
+        for voters in (first, last)
+    )
+    has_order = any(works(path_of(order)) for order in permutations(changed))
+    single = plan_change(start, end, [loss], joint=False)
+    assert single.verdict == ("proved" if has_order else "refuted")
+    if single.plan:
+        order = [stage.step.split()[1] for stage in single.plan.stages]
+        assert sorted(order) == sorted(changed)
+        assert works(path_of(order))
+    has_plan = has_order or works([(first,), (first, last), (last,)])
+    assert plan_change(start, end, [loss]).verdict == ("proved" if has_plan else "refuted")
+
+
+def test_an_order_that_neither_adds_nor_removes_first() -> None:
+    start = Deployment(read_zones("2,2,1"))
+    result = plan_change(start, Deployment(read_zones("4,4,1", start.zones)), joint=False)
+    assert [(plan.name, plan.flaw is None) for plan in result.plans] == [("one at a time", False)]
+    assert (result.verdict, result.has_no_order) == ("refuted", True)
+    result = plan_change(start, Deployment(read_zones("3,3,3", start.zones)), ["zone"], joint=False)
+    assert result.plan is not None
+    assert (result.plan.name, result.plan.stages[0].step) == ("another order", "add s7")
+
+
+def test_a_change_of_named_quorums_needs_joint_consensus() -> None:
+    result = plan_change(Deployment(rule=majority_of(*"abc")), Deployment(rule="majority(d, b, c)"))
+    in_one_step, joint = result.plans
+    assert in_one_step.flaw is not None
+    assert "are disjoint" in in_one_step.flaw.text
+    assert (result.verdict, joint.flaw) == ("proved", None)
+
+
+def placements(servers: int, zones: int) -> Iterator[dict[str, tuple[str, ...]]]:
+    for sizes in product(range(servers + 1), repeat=zones):
+        if sum(sizes) == servers and list(sizes) == sorted(sizes):
+            yield read_zones(",".join(map(str, sizes)))
+
+
+@given(st.sampled_from(RULES), LOSSES)
+def test_the_smallest_deployment(rules: tuple[str, str], loss: Loss) -> None:
+    def works(zones: dict[str, tuple[str, ...]]) -> bool:
+        voters = frozenset(server for servers in zones.values() for server in servers)
+        quorums = quorums_of(rules, voters)
+        return survives(quorums, zones, loss) and may_follow(quorums, quorums, voters)  # type: ignore[arg-type]
+
+    for found in smallest_deployment([loss], 4, election_rule=rules[0], commit_rule=rules[1]).placements:
+        least = next((servers for servers in range(1, 9) if any(map(works, placements(servers, found.zones)))), None)
+        assert found.verdict != "inconclusive"
+        assert found.servers == least if least else found.servers is None or found.servers > 8
+        assert not least or works(read_zones(",".join(map(str, found.sizes))))
+
+
+SIZES = st.sampled_from(["n // 2 + 1", "2 * n // 3 + 1", "(2 * n + 2) // 3", "(3 * n + 3) // 4", "n - 1", "n", "3"])
+
+
+def sets_of(rule: str, servers: int) -> list[Set]:
+    """Return the minimal quorums."""
+    return [chosen for chosen in subsets(NAMES[:servers]) if len(chosen) == max(0, RuleText(rule)(servers))]
+
+
+def assert_first_failure(result: Any, unsafe: list[int]) -> None:
+    found = result.counterexample and result.counterexample.servers
+    assert found == unsafe[0] if unsafe else found is None or found > 8
+
+
+@given(SIZES, SIZES)
+def test_fast_quorums(rule: str, fast: str) -> None:
+    unsafe = [
+        n
+        for n in range(1, 9)
+        if not all(a & b for a, b in product(sets_of(rule, n), repeat=2))
+        or not all(a & b & c for a in sets_of(rule, n)[:1] for b, c in product(sets_of(fast, n), repeat=2))
+    ]
+    assert_first_failure(check_quorum_rule(rule, fast_rule=fast), unsafe)
+
+
+@given(SIZES, st.sampled_from(["(n - 1) // 3", "0", "1", "n // 5"]))
+def test_byzantine_quorums(rule: str, faulty: str) -> None:
+    unsafe = [
+        n for n in range(1, 9) if any(len(a & b) <= RuleText(faulty)(n) for a, b in product(sets_of(rule, n), repeat=2))
+    ]
+    assert_first_failure(check_quorum_rule(rule, byzantine=faulty), unsafe)
+
+
+@given(SIZES, SIZES)
+def test_read_and_write_quorums(read: str, write: str) -> None:
+    unsafe = [n for n in range(1, 9) if not all(a & b for a, b in product(sets_of(read, n), sets_of(write, n)))]
+    assert_first_failure(check_quorum_rule(read_rule=read, write_rule=write), unsafe)
+
+
+@given(st.lists(st.integers(0, 6) | st.integers(0, 999), min_size=1, max_size=8).filter(any), st.integers(-2, 2_000))
+def test_weights(weights: list[int], needed: int) -> None:
+    by_name = dict(zip(NAMES, weights, strict=False))
+
+    def is_heavy(chosen: Set) -> bool:
+        return sum(by_name[name] for name in chosen) >= needed
+
+    safe = "proved" if needed <= sum(weights) else "vacuous"
+    result = check_deployment(Deployment(weights=by_name, rule=f"n - n + {needed}"))
+    assert result.verdict == (safe if overlap(is_heavy, is_heavy, by_name) else "refuted")
+
+
+def test_twenty_large_weights() -> None:
+    weights = {f"s{number}": Random(number).randrange(10**6) for number in range(20)}
+    assert check_deployment(Deployment(weights=weights)).verdict == "proved"
+
+
+def test_a_search_that_gives_up_is_no_proof(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(search, "MAX_STEPS", 3_000)
+    five = Deployment(read_zones("2,2,1"))
+    assert check_deployment(five, ["zone"]).verdict == "inconclusive"
+    assert plan_change(five, five.with_replaced(["s0"]), ["zone"]).verdict == "inconclusive"
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        {},
+        {"zones": {"east": "ab"}},
+        {"zones": {"east": ()}},
+        {"weights": {"a": 1.5}},
+        {"weights": {"a": -1}},
+        {"zones": {"east": ("a",)}, "rule": majority_of("a", "b")},
+    ],
+)
+def test_invalid_arguments(arguments: dict[str, Any]) -> None:
+    with pytest.raises(UsageError):
+        Deployment(**arguments)
