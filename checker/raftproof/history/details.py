@@ -127,6 +127,8 @@ def outcome_details(history: ClientHistory) -> Iterator[Detail]:
 def explanation_details(explanation: Explanation) -> Iterator[Detail]:
     if explanation.is_first:
         tried = f"with it, all {explanation.found.configurations:,} configurations were tried"
+        if not explanation.found.is_searched:
+            tried = "with it, the writes and their reads cannot be ordered"
         yield "first impossible event", f"the history up to the event before it has a linearization; {tried}"
     else:
         yield "impossible at the latest here", "a limit was reached before an earlier event could be excluded"

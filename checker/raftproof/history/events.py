@@ -6,13 +6,13 @@ events, never times: the order of the lines is what a recorder can know exactly.
 """
 
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Callable, Collection, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import Enum
 from typing import Any, Literal, NamedTuple, get_args
 
 from raftproof.errors import FormatError
-from raftproof.history.values import same, short_text, text_of
+from raftproof.history.values import distinct, same, short_text, text_of
 
 EventType = Literal["invoke", "ok", "fail", "info"]
 
@@ -36,7 +36,7 @@ SILENT = frozenset({"write", "put", "append", "delete", "add", "acquire", "relea
 """Functions that may have no result."""
 
 
-@dataclass(frozen=True)
+@dataclass(frozen=True, slots=True)
 class Operation:
     """A request of a client.
 
@@ -74,6 +74,7 @@ class ClientEvent:
         line: The line in the file; 0 without a file.
         is_stale: In an invocation: the read may return old data, like etcd's serializable reads.
         error: The reason of a "fail". It counts if it shows the state of the store, like "key-does-not-exist".
+        is_final: The read came after the store had time to converge, as Maelstrom marks it.
     """
 
     type: EventType
@@ -86,6 +87,7 @@ class ClientEvent:
     line: int = 0
     is_stale: bool = False
     error: Any = None
+    is_final: bool = False
 
 
 @dataclass(slots=True, unsafe_hash=True)
@@ -102,6 +104,7 @@ class ClientCall:
         line: The line of the invocation; 0 without a file.
         completion_line: The line of the completion; 0 without one.
         is_stale: Whether it is a read that may return old data.
+        is_final: Whether it is a final read with a result.
     """
 
     number: int
@@ -113,6 +116,7 @@ class ClientCall:
     line: int
     completion_line: int = 0
     is_stale: bool = False
+    is_final: bool = False
 
     def __str__(self) -> str:
         return f"process {process_text(self.process)}: {self.summary}{' (may be stale)' if self.is_stale else ''}"
@@ -204,6 +208,7 @@ class ClientHistory:
         if completion and completion.type == "ok":
             call.result = completion.result
             call.completed = self.events
+            call.is_final = request.is_final or completion.is_final
         if completion and completion.type == "fail":
             self.failed.append(call)
         else:
@@ -292,3 +297,40 @@ def cut(calls: Iterable[ClientCall], position: int) -> Iterator[ClientCall]:
 def forgotten(call: ClientCall) -> ClientCall:
     """Return an operation as if its client had received no response."""
     return replace(call, result=UNKNOWN, completed=None)
+
+
+def with_deadlines(
+    calls: Sequence[ClientCall],
+    written: Callable[[Operation], Iterable[Hashable]],
+    seen: Iterable[tuple[Hashable, ClientCall]],
+    initial: Iterable[Hashable],
+) -> list[ClientCall]:
+    """Let a write of unknown outcome complete with the first operation that has `seen` what only it has `written`."""
+    sources = Counter(map(distinct, initial))
+    sources.update(distinct(value) for call in calls for value in written(call.operation))
+    deadlines: dict[Hashable, int] = {}
+    for value, observer in seen:
+        if observer.completed is not None and sources[key := distinct(value)] == 1:
+            deadlines[key] = min(deadlines.get(key, observer.completed), observer.completed)
+
+    def with_deadline(call: ClientCall) -> ClientCall:
+        ends = [deadlines[key] for key in map(distinct, written(call.operation)) if key in deadlines]
+        return replace(call, completed=min(ends)) if ends and min(ends) > call.invoked else call
+
+    return [with_deadline(call) if call.completed is None else call for call in calls]
+
+
+def with_unseen_alike(
+    calls: Sequence[ClientCall], writes: Collection[str], is_seen: Callable[[Hashable], bool]
+) -> list[ClientCall]:
+    """Let the `writes` of unknown outcome have one value in place of all that are never read or compared."""
+    unseen = [
+        call
+        for call in calls
+        if call.completed is None and call.operation.function in writes and not is_seen(call.operation.value)
+    ]
+    alike = {
+        call.number: replace(call, operation=replace(call.operation, value=unseen[0].operation.value))
+        for call in unseen
+    }
+    return [alike.get(call.number, call) for call in calls]

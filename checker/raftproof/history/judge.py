@@ -8,7 +8,7 @@ After the history is loaded, three checks follow. The first that fails gives the
 """
 
 import time
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -31,9 +31,10 @@ from raftproof.history.explanation import (
 )
 from raftproof.history.linearizability import ModelSteps, SearchResult, search_all
 from raftproof.history.loading import load
-from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Model
+from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Anomaly, Model, StepCounter
 from raftproof.history.parts import HistoryPart, parts_of
 from raftproof.history.result import HistoryJudgement, JudgedPart
+from raftproof.history.sequential import SequentialSearch
 from raftproof.history.shrinking import explain
 
 MAX_CONFIGURATIONS = 2_000_000
@@ -44,6 +45,13 @@ MAX_EXPLANATION_STEPS = 500_000
 
 STEPS_PER_CHECK = 1024
 """Steps of a search for anomalies between two checks of the limits of time and memory."""
+
+AIMS = {
+    LINEARIZABLE: "linearizability",
+    SEQUENTIAL: "sequential consistency",
+    INVARIANTS: "its invariants only",
+    FINAL_READS: "its final reads only",
+}
 
 ASSUMPTIONS = (
     "the events happened in the order of their lines",
@@ -119,7 +127,7 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
     if consistency not in model.consistencies:
         advice = f"the model {model.name} has {', '.join(model.consistencies)}"
         raise unknown_name("consistency", consistency, model.consistencies, advice)
-    aim = {LINEARIZABLE: "linearizability", INVARIANTS: "its invariants only"}.get(consistency, consistency)
+    aim = AIMS.get(consistency, consistency)
     return HistoryJudgement(
         subject=history.name,
         checked=len(history.calls),
@@ -187,13 +195,29 @@ class HistoryJudge:
                 self.budget.require_within_limits(steps, 0, 0, judgement.checked)
 
         try:
-            for part in parts:
-                for anomaly in judgement.model.anomalies(part.calls, judgement.consistency, count):
-                    rejection = anomaly_rejection(anomaly, judgement.consistency)
-                    return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
+            for anomaly in self._anomalies(judgement, parts, count):
+                rejection = anomaly_rejection(anomaly, judgement.consistency)
+                return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
         except LimitError as limit:
             return replace(judgement, checked=0, why=f"stopped at {limit}")
         return judgement
+
+    def _anomalies(
+        self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], count: StepCounter
+    ) -> Iterator[Anomaly]:
+        model = judgement.model
+        if judgement.consistency != SEQUENTIAL or LINEARIZABLE not in model.consistencies:
+            for part in parts:
+                yield from model.anomalies(part.calls, judgement.consistency, count)
+            return
+        # A linearization keeps the order of each process, and is far easier to find.
+        as_linearizable = self._check_anomalies(replace(judgement, consistency=LINEARIZABLE), parts)
+        steps = ModelSteps(model)
+        if as_linearizable.is_accepted and not model.needs_search:
+            return
+        if as_linearizable.is_accepted and all(found.linearizable for found in self._search(parts, steps, None)):
+            return
+        yield from filter(None, [SequentialSearch(parts, steps).anomaly(count)])
 
     def _check_linearizability(
         self, judgement: HistoryJudgement, parts: Sequence[HistoryPart], shrink: bool

@@ -4,15 +4,22 @@ A *configuration* consists of a position in the history, the state of the model,
 effect, and the operations of unknown outcome that have. An operation takes effect only when the next event completes
 one that has not yet ("just in time", Lowe 2017); every open operation is then a choice (Wing & Gong 1993).
 
-The search has rounds: in the first, no operation of unknown outcome takes effect, in the second one, and so on. Each
-round is a depth-first search. These reductions keep it exact:
+The search is depth first. For the operations of unknown outcome, it takes turns between two orders:
+
+- *Greedy*: to use one costs as much as to go back a few completions. This finds a linearization of a long history.
+- *Rounds*: in the first, none takes effect, in the second one, and so on. This is faster if there is no linearization.
+
+These reductions keep it exact:
 
 - Parts without common keys are searched separately (see `parts`).
 - An open read that is possible now takes effect at once: a linearization with the read at a later place is still one if
   the read is moved here. (This is not true for a write of the current value, which may change something later.)
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
 - If two configurations are equal except that one has used more operations of unknown outcome, it can do nothing that
-  the other cannot. Because of the rounds, the other one is found first.
+  the other cannot. In the rounds, the other one is found first.
+- The model leaves out operations that nobody has seen, and gives those that were seen a deadline: `Model.simplified`.
+
+Two shortcuts end a long search of a register: `unique_values`, and a read that is plainly stale.
 
 Operations with a result are called *known*; the others, which timed out or crashed their client, *unknown*. Sets of
 operations are integers with a bit for each, because the search hashes and compares millions of them.
@@ -23,11 +30,14 @@ from bisect import bisect_left
 from collections.abc import Hashable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from functools import cached_property
+from heapq import heappop, heappush
+from itertools import count
 
 from raftproof.budget import Budget
 from raftproof.errors import ModelError
 from raftproof.history.events import ClientCall
 from raftproof.history.models.base import Model, State
+from raftproof.history.unique_values import UniqueValues
 from raftproof.history.values import distinct
 
 CONFIGURATIONS_PER_CHECK = 256
@@ -35,6 +45,15 @@ CONFIGURATIONS_PER_CHECK = 256
 
 FIRST_TURN_SIZE = 256
 """Configurations in the first turn of each part. Later turns double."""
+
+PRICE = 8
+"""In the greedy order, an operation of unknown outcome costs as much as so many completions."""
+
+DELAY = 16
+"""It waits for so many more, unless it makes an open operation possible at once."""
+
+GREEDY_STEPS = 10_000
+"""After so many configurations without progress, the greedy order gets only every fourth."""
 
 MAX_FURTHEST = 64
 """Number of configurations at the furthest event that are kept for the report."""
@@ -152,6 +171,7 @@ class SearchResult:
         blocked: If there is no linearization: the first operation whose completion no configuration passes.
         configurations: How many configurations the search has in memory.
         why: The limit that stopped the search, or "".
+        is_searched: False if unique values gave the answer. `furthest` then has only an order.
     """
 
     linearizable: bool | None
@@ -159,6 +179,7 @@ class SearchResult:
     blocked: ClientCall | None = None
     configurations: int = 0
     why: str = ""
+    is_searched: bool = True
 
     @cached_property
     def order(self) -> tuple[ClientCall, ...]:
@@ -200,6 +221,8 @@ def search_all(
             before = one_search.configurations
             # Even an easy group needs a configuration for each operation. It should finish in its first turn.
             result = one_search.resume(min(turn_size + len(groups[number]), before + left))
+            if result.linearizable is None and not result.why:
+                result = one_search.with_shortcuts(result)
             results[number] = result
             left -= one_search.configurations - before
             if result.linearizable is not None or result.why:
@@ -212,11 +235,19 @@ def search_all(
     return list(results.values())
 
 
+Candidates = tuple[int, int, Iterator[Configuration]]
+"""The next configurations after one, behind their cost and a falling serial number: an item of a heap."""
+
+
 class LinearizationSearch:
     """One search, which can be interrupted. `calls` are in the order of their invocations."""
 
     def __init__(self, calls: Sequence[ClientCall], steps: ModelSteps, budget: Budget) -> None:
+        self._calls = calls
+        self._steps = steps
         self._budget = budget
+        self._originals = {call.number: call for call in calls}
+        self._simplified = calls = steps.model.simplified(calls)
         self._known = sorted((call for call in calls if call.completed is not None), key=lambda call: call.end)
         self._unknown = [call for call in calls if call.completed is None]
         self._effects = [steps.effect(call) for call in self._known]
@@ -228,7 +259,11 @@ class LinearizationSearch:
 
         # By (position, pending, state): the values of `used` with which it was reached.
         self._seen: dict[tuple[int, int, int], tuple[int, ...]] = {}
+        self._rounds: list[Candidates] = []
+        self._greedy: list[Candidates] = []
+        self._serials = count(0, -1)
         self._reachable = self._explore()
+        self._progress_at = 0  # the number of configurations when the furthest position was reached
         self._furthest: list[Configuration] = []
         self._furthest_position = 0
         self.configurations = 0
@@ -244,13 +279,13 @@ class LinearizationSearch:
                     return SearchResult(None, furthest, configurations=self.configurations, why=why)
             found = next(self._reachable, None)
             if found is None:
-                blocked = self._known[self._furthest_position]
-                return SearchResult(False, furthest, blocked, configurations=self.configurations)
+                return self._rejection()
             self.configurations += 1
             if found.position < self._furthest_position:
                 continue
             if found.position > self._furthest_position:
                 self._furthest_position = found.position
+                self._progress_at = self.configurations
                 furthest.clear()
             if len(furthest) < MAX_FURTHEST:
                 furthest.append(found)
@@ -258,23 +293,52 @@ class LinearizationSearch:
                 return SearchResult(True, furthest, configurations=self.configurations)
         return SearchResult(None, furthest, configurations=self.configurations)
 
+    def _rejection(self) -> SearchResult:
+        rest = (self._originals[call.number] for call in self._known[self._furthest_position :])
+        blocked = next(call for call in rest if call.completed is not None)
+        return SearchResult(False, self._furthest, blocked, configurations=self.configurations)
+
+    def with_shortcuts(self, undecided: SearchResult) -> SearchResult:
+        """Return the answer of a shortcut for registers, or else the result so far."""
+        if self._unique_values:
+            order = self._unique_values.linearization()
+            blocked = None if order is not None else self._unique_values.first_impossible()
+            if blocked:
+                order = self._unique_values.linearization(until=blocked.end - 1)
+            end = Configuration(0, 0, INITIAL_STATE, 0, None, None)
+            for call in order or ():
+                end = Configuration(0, 0, INITIAL_STATE, 0, call, end)
+            return SearchResult(blocked is None, [end], blocked, is_searched=False)
+        if self._steps.model.is_plainly_stale(self._known[self._furthest_position], self._simplified):
+            return self._rejection()
+        return undecided
+
+    @cached_property
+    def _unique_values(self) -> UniqueValues | None:
+        return self._steps.model.unique_values(self._calls)
+
     def _explore(self) -> Iterator[Configuration]:
-        """Yield all reachable configurations, round by round, and depth first within a round."""
-        start = Configuration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
-        yield start
-        self._is_new(start.position, start.pending, start.state, start.used)
-        next_round: list[Configuration] = []
-        stack = [self._known_steps(start, next_round)]
-        while stack:
-            found = next(stack[-1], None)
-            if found is not None:
+        """Yield all reachable configurations. Both heaps have the same iterators, so no step is taken twice."""
+        found: Configuration | None
+        found = Configuration(0, self._opened_at[0], INITIAL_STATE, used=0, call=None, parent=None)
+        self._is_new(found.position, found.pending, found.state, found.used)
+        while True:
+            if found:
                 yield found
-                stack.append(self._known_steps(found, next_round))
-                continue
-            stack.pop()
-            if not stack and next_round:
-                stack.append(self._unknown_steps(next_round))
-                next_round = []
+                self._push(self._known_steps(found), found.position, found.used.bit_count())
+            stuck = self.configurations - self._progress_at
+            heap = self._greedy if self._unknown_writes and (stuck < GREEDY_STEPS or stuck % 4 == 0) else self._rounds
+            if not heap:
+                return
+            found = next(heap[0][-1], None)  # what it pushes costs more, so it stays at the top
+            if found is None:
+                heappop(heap)
+
+    def _push(self, steps: Iterator[Configuration], position: int, unknown: int, delay: int = 0) -> None:
+        serial = next(self._serials)
+        heappush(self._rounds, (unknown, serial, steps))
+        if self._unknown_writes:
+            heappush(self._greedy, (PRICE * unknown + delay - position, serial, steps))
 
     def _is_new(self, position: int, pending: int, state: int, used: int) -> bool:
         """Record a configuration. Return False if an equal one was found before, or one that has used less."""
@@ -287,7 +351,7 @@ class LinearizationSearch:
         self._seen[key] = (*others, used)
         return True
 
-    def _known_steps(self, before: Configuration, next_round: list[Configuration]) -> Iterator[Configuration]:
+    def _known_steps(self, before: Configuration) -> Iterator[Configuration]:
         """Yield the new configurations after an open operation. The first to complete is tried first."""
         state = before.state
         choices: dict[int, int] = {}  # for each effect, the bit of the first open operation that has it
@@ -302,7 +366,12 @@ class LinearizationSearch:
                 choices = {effect.number: bit}  # a possible read is the only choice, also in later rounds
                 break
         else:
-            next_round.append(before)
+            if self._unknown_writes:
+                unknown = before.used.bit_count() + 1
+                self._push(self._unknown_steps(before), before.position, unknown, DELAY)
+                heappush(
+                    self._greedy, (PRICE * unknown - before.position, next(self._serials), self._helpful_steps(before))
+                )
 
         for bit in choices.values():
             number = before.position + bit
@@ -315,25 +384,38 @@ class LinearizationSearch:
                 position += 1
                 pending = (pending >> 1) | self._opened_at[position]
             if self._is_new(position, pending, after, before.used):
-                yield Configuration(position, pending, after, before.used, self._known[number], before)
+                call = self._originals[self._known[number].number]
+                yield Configuration(position, pending, after, before.used, call, before)
 
-    def _unknown_steps(self, last_round: list[Configuration]) -> Iterator[Configuration]:
-        """Yield the new configurations after one more unknown operation."""
-        for before in reversed(last_round):
-            invoked = (1 << self._unknown_count_at[before.position]) - 1
-            unused = invoked & ~before.used
-            for writes in self._unknown_writes:
-                free = unused & writes.members
-                if not free:
-                    continue
-                after = writes.effect[before.state]
-                if after in (before.state, IMPOSSIBLE):
-                    continue
-                first = free & -free  # the lowest bit
-                used = before.used | first
-                if self._is_new(before.position, before.pending, after, used):
-                    call = self._unknown[first.bit_length() - 1]
-                    yield Configuration(before.position, before.pending, after, used, call, before)
+    def _helpful_steps(self, before: Configuration) -> Iterator[Configuration]:
+        """Yield the new configurations after an unknown operation that makes an open one possible."""
+        pending = (self._effects[before.position + bit] for bit in bits_of(before.pending))
+        blocked = [effect for effect in pending if effect[before.state] == IMPOSSIBLE]
+        if blocked:
+            yield from self._unknown_steps(before, blocked)
+
+    def _unknown_steps(self, before: Configuration, blocked: Sequence[Effect] = ()) -> Iterator[Configuration]:
+        """Yield the new configurations after one more unknown operation; with `blocked`, if one is then possible."""
+        invoked = (1 << self._unknown_count_at[before.position]) - 1
+        unused = invoked & ~before.used
+        for writes in self._unknown_writes:
+            free = unused & writes.members
+            if not free:
+                continue
+            after = writes.effect[before.state]
+            if after in (before.state, IMPOSSIBLE) or (blocked and all(each[after] == IMPOSSIBLE for each in blocked)):
+                continue
+            first = free & -free  # the lowest bit
+            used = before.used | first
+            if self._is_new(before.position, before.pending, after, used):
+                call = self._originals[self._unknown[first.bit_length() - 1].number]
+                yield Configuration(before.position, before.pending, after, used, call, before)
+
+
+def bits_of(number: int) -> Iterator[int]:
+    while number:
+        yield (number & -number).bit_length() - 1
+        number &= number - 1
 
 
 def opened_operations(known: Sequence[ClientCall]) -> list[int]:

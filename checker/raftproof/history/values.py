@@ -14,9 +14,10 @@ from decimal import Decimal, InvalidOperation
 from functools import partial
 from typing import Any
 
+import msgspec
 
-@dataclass(frozen=True)
-class Name:
+
+class Name(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     """A keyword or symbol, such as `:timeout`."""
 
     text: str
@@ -106,13 +107,13 @@ def from_hashable(value: Any) -> Any:
 
 def distinct(value: Any) -> Hashable:
     """Return a key that is equal only for equal values of the same type: in Python, True equals 1."""
+    if type(value) in SCALARS:
+        return value  # type: ignore[no-any-return]
     match value:
-        case _ if type(value) in SCALARS:
-            pass
         case bool():
             return (bool, value)
         case tuple():
-            return (tuple, *map(distinct, value))
+            return (tuple, *distinct_items(value))
         case ResultAtRevision(result, revision):
             return (ResultAtRevision, distinct(result), revision)
         case frozenset():
@@ -122,9 +123,14 @@ def distinct(value: Any) -> Hashable:
     return value  # type: ignore[no-any-return]
 
 
+def distinct_items(items: tuple[Any, ...]) -> tuple[Hashable, ...]:
+    """Return the `distinct` form of each item. Most lists have only numbers, and need no copy."""
+    return items if SCALARS.issuperset(map(type, items)) else tuple(map(distinct, items))
+
+
 def same(value: Any, other: Any) -> bool:
     """Return whether two values are equal and of the same type; 1 equals 1.0 but not true."""
-    return bool(value == other) and distinct(value) == distinct(other)
+    return value is other or (bool(value == other) and distinct(value) == distinct(other))
 
 
 def name_of(value: Any) -> str | None:

@@ -12,6 +12,7 @@ from raftimpl.store.store import Store
 from raftproof.conformance import judge_trace
 from raftproof.errors import FormatError
 from raftproof.history import judge_history
+from raftproof.history.models.etcd import Changes, Etcd
 from raftproof.torture.requests import result_of, written_keys
 from raftproof.torture.workload import CompletedOperation, HistoryRecorder
 
@@ -49,8 +50,11 @@ async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float)
     return found
 
 
-def judge_files(folder: Path) -> Iterator[Finding]:
-    """Judge the trace of the servers, then the history of the clients, in a folder."""
+def judge_files(folder: Path, changes: Changes | None = None) -> Iterator[Finding]:
+    """Judge the trace of the servers, then the history of the clients, in a folder.
+
+    After an outage, many writes that have timed out take effect at once. The store's `changes` tell the search their order.
+    """
     try:
         trace = judge_trace(folder / TRACE_FILE)
     except FormatError as error:
@@ -58,9 +62,17 @@ def judge_files(folder: Path) -> Iterator[Finding]:
     else:
         if not trace.is_accepted:
             yield Finding("trace", str(trace), trace.verdict == "inconclusive")
-    history = judge_history(folder / HISTORY_FILE, format="json", model="etcd")
+    history = judge_history(folder / HISTORY_FILE, format="json", model=Etcd(likely_changes=changes))
     if not history.is_accepted:
         yield Finding("history", str(history), history.verdict == "inconclusive")
+
+
+def changes_of(replicas: Sequence[Replica]) -> Changes | None:
+    """Return what each revision has written, according to the newest replica."""
+    if not replicas:
+        return None
+    store = max(replicas, key=lambda replica: replica.applied_index).machine.store
+    return {revision: changes_at(store, revision) for revision in range(2, store.revision + 1)}
 
 
 def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Iterator[Finding]:

@@ -15,6 +15,7 @@ from pathlib import Path
 from random import Random
 
 from raftimpl.server.process import Build
+from raftproof.history.models.etcd import Changes
 from raftproof.raft.rules import variant_options
 from raftproof.torture.checks import (
     FAULTS_FILE,
@@ -22,6 +23,7 @@ from raftproof.torture.checks import (
     LOG_FILE,
     TRACE_FILE,
     Finding,
+    changes_of,
     judge_files,
     poll_until_gone,
     store_findings,
@@ -110,6 +112,8 @@ class TortureRun:
     """The faults by kind."""
     counts: Counter[str]
     """Events of the servers, such as crashes and elections. They show that the faults had an effect."""
+    changes: Changes | None = None
+    """The writes of each revision, as the servers have them at the end."""
     seconds: float = 0.0
 
     @property
@@ -135,7 +139,7 @@ def torture(plan: Plan, folder: Path, max_findings: int | None = None) -> Tortur
     started = time.monotonic()
     folder.mkdir(parents=True, exist_ok=True)
     run = virtual_time.run(simulate(plan, folder)) if plan.seconds is None else asyncio.run(run_cluster(plan, folder))
-    findings = list(islice(chain(run.findings, judge_files(folder)), max_findings))
+    findings = list(islice(chain(run.findings, judge_files(folder, run.changes)), max_findings))
     return replace(run, findings=findings, seconds=time.monotonic() - started)
 
 
@@ -193,6 +197,7 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
         repeat=plan.command,
         folder=folder,
         findings=[*cluster.findings, *findings, *store_findings(replicas, history)],
+        changes=changes_of(replicas),
         operations=history.functions,
         outcomes=history.outcomes,
         faults=Counter(fault.kind for fault in faults),

@@ -94,9 +94,13 @@ def test_stdin() -> None:
 
 
 def hard_history() -> list[ClientEvent]:
-    """Concurrent puts, and a read of a value that none of them has."""
-    events = [ClientEvent(kind, n, "put", key="k", value=n) for kind in ("invoke", "ok") for n in range(26)]
-    return [*events, ClientEvent("invoke", 99, "get", key="k"), ClientEvent("ok", 99, "get", key="k", result=-1)]
+    """Concurrent puts, and then two reads of different values."""
+    events = [ClientEvent(kind, n, "put", key="k", value=n % 25) for kind in ("invoke", "ok") for n in range(26)]
+    return events + [
+        event
+        for n in (1, 2)
+        for event in (ClientEvent("invoke", 99, "get", "k"), ClientEvent("ok", 99, "get", "k", result=n))
+    ]
 
 
 def test_a_limit_makes_it_inconclusive() -> None:

@@ -80,7 +80,7 @@ def test_a_limit_of_configurations() -> None:
     calls: list[ClientCall] = calls_of(
         [
             *[ClientEvent("invoke", number, "append", value=chr(97 + number)) for number in range(12)],
-            *invoked(50, "get", result="?"),
+            *invoked(50, "get", result="lkjihgfedcbaa"),
         ]
     )
     limited = search(calls, ModelSteps(KeyValue()), NO_LIMIT, max_configurations=1000)
@@ -95,7 +95,7 @@ def test_groups_share_a_limit_of_configurations() -> None:
     wrong = [
         event
         for key in "ab"
-        for event in (ClientEvent("invoke", 60, "get", key), ClientEvent("ok", 60, "get", key, result="?"))
+        for event in (ClientEvent("invoke", 60, "get", key), ClientEvent("ok", 60, "get", key, result="lkjihgfedcbaa"))
     ]
     calls = calls_of([replace(event, process=(event.key, event.process)) for event in [*hard, *easy, *wrong]])
     groups = [part.calls for part in parts_of(KeyValue(), calls)]

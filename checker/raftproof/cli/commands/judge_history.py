@@ -33,7 +33,8 @@ INDEPENDENT = HISTORY.flag("Values are pairs [key value]. [default: as the histo
 MODEL = STORE.option("MODEL", f"Its behaviour: {', '.join(MODELS)}. [default: that of the format]")
 CONSISTENCY = STORE.option(
     "LEVEL",
-    "linearizable; invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); for transactions: "
+    "linearizable; sequential; invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); "
+    "final-reads (of a counter or set, as in Maelstrom); for transactions: "
     f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]",
 )
 INITIAL = STORE.option("VALUE", "Its initial value, or that of each key, written like the values in the history.")

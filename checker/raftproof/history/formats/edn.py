@@ -32,6 +32,11 @@ TOKEN = re.compile(
     re.VERBOSE,
 )
 
+PLAIN_ATOM = r"(?::[A-Za-z][A-Za-z0-9?_-]*+|-?[1-9][0-9]{0,17}+|0|nil|true|false)(?![^ ,\[\]}])"
+PLAIN_LINE = re.compile(rf"(?:#jepsen\.history\.Op)?\{{((?:[ ,\[\]]++|{PLAIN_ATOM})*+)\}} *")
+PLAIN_TOKEN = re.compile(r"\[[^\[\]]*\]|[\[\]]|[^ ,\[\]]+")
+"""A vector without nested ones is one token, because the same few occur again and again."""
+
 STRING_END = re.compile(r'(?:[^"\\]|\\.)*+"')
 INTEGER = re.compile(r"[+-]?(?:0|[1-9]\d{0,399})N?")
 DECIMAL = re.compile(r"[+-]?\d{1,400}(?:\.\d{0,400})?(?:[eE][+-]?\d{1,3})?M?")
@@ -43,13 +48,50 @@ TAG = Name("#")
 
 
 class Token(NamedTuple):
-    """`kind` is the name of a group in TOKEN."""
+    """`kind` is the name of a group in TOKEN. A plain map is one token, with its `value`."""
 
     kind: str
     text: str
+    value: Any = None
+
+
+class PlainMap(dict[Hashable, Hashable]):
+    """A map of keywords, whole numbers and vectors. Its values are hashable as they are."""
 
 
 keyword = lru_cache(maxsize=1024)(Name)
+
+
+@lru_cache(maxsize=4096)
+def plain_value(token: str) -> Hashable:
+    if token[0] == "[":
+        return tuple(map(plain_value, token[1:-1].replace(",", " ").split()))
+    if token[0] == ":":
+        return keyword(token)
+    return CONSTANTS[token] if token in CONSTANTS else int(token)
+
+
+def plain_map(line: str) -> PlainMap | None:
+    """Return the map on a line, five times as fast as token by token; None if it is not plain, or invalid."""
+    found = PLAIN_LINE.fullmatch(line)
+    if not found:
+        return None
+    enclosing: list[list[Hashable]] = []
+    items: list[Hashable] = []
+    for token in PLAIN_TOKEN.findall(found[1]):
+        if token == "[":
+            enclosing.append(items)
+            items = []
+        elif token != "]":
+            items.append(plain_value(token))
+        elif 0 < len(enclosing) < MAX_DEPTH // 2:
+            vector = tuple(items)
+            items = enclosing.pop()
+            items.append(vector)
+        else:
+            return None
+    plain = PlainMap(zip(items[::2], items[1::2], strict=False))
+    return plain if not enclosing and 2 * len(plain) == len(items) else None
 
 
 class EdnReader:
@@ -70,7 +112,7 @@ class EdnReader:
         if token is not None and token.kind == "open" and token.text in "[(":
             closing = CLOSING[token.text]
             token = self._next(0)
-        while token is not None and token != ("close", closing):
+        while token is not None and token != Token("close", closing):
             self.line = self._lines.number
             yield self._value(token, 0)
             token = self._next(0)
@@ -84,6 +126,11 @@ class EdnReader:
         """Yield the tokens; a string may span several lines."""
         lines = iter(self._lines)
         for line in lines:
+            if plain := plain_map(line):
+                if line[0] == "#":
+                    yield Token("tag", line.partition("{")[0])
+                yield Token("open", "{", plain)
+                continue
             position = 0
             while position < len(line):
                 read = TOKEN.match(line, position)
@@ -124,10 +171,10 @@ class EdnReader:
             raise self._lines.error("the file ends within a value")
         if depth > MAX_DEPTH:
             raise self._lines.error(f"more than {MAX_DEPTH} nested values")
-        kind, text = token
+        kind, text, value = token
         match kind:
             case "open":
-                return self._collection(text, depth + 1)
+                return value or self._collection(text, depth + 1)
             case "close":
                 raise self._lines.error(f"unexpected {text}")
             case "tag":

@@ -19,13 +19,15 @@ jepsen.log.
 
 import json
 import re
+from collections import deque
 from collections.abc import Hashable, Iterable, Iterator, Sequence
+from dataclasses import replace
 from decimal import Decimal
 from fractions import Fraction
 from typing import Any, NamedTuple
 
 from raftproof.history.events import EVENT_TYPES, NO_OPERATIONS, SILENT, ClientEvent, ClientHistory, EventType
-from raftproof.history.formats.edn import EdnReader, edn_value
+from raftproof.history.formats.edn import EdnReader, PlainMap, edn_value
 from raftproof.history.refusals import refusal_of
 from raftproof.history.values import (
     Name,
@@ -62,7 +64,7 @@ START_OF_ITEM = re.compile(r"[^\s,]")
 READS = frozenset({"read", "get", "dequeue", "drain"})
 """Functions whose completion has its result in :value."""
 
-FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index"})
+FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index", "final?"})
 """The keys of an event that matter."""
 
 Fields = dict[str | None, Any]
@@ -197,8 +199,12 @@ def error_column(event: str) -> Hashable:
 def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) -> Iterator[ClientEvent]:
     """Yield the events in Jepsen's maps, which are given with their lines."""
     # All events are read first, because only a later one may show whether the values are pairs.
-    parsed = [edn_event(lines, history, line, fields) for line, fields in indexed(lines, items)]
+    parsed = (edn_event(lines, history, line, fields) for line, fields in indexed(lines, items))
     events = [event for event in parsed if event is not None]
+    require_processes(lines, history, events)
+    if events and all(event.type != "invoke" for event in events):
+        history.assumptions.append("there are only completions, so an operation began when its process was free")
+        events = list(with_invocations(events))
     has_keys = are_independent(events) if history.independent is None else history.independent
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
@@ -213,6 +219,29 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
                 raise lines.error(f"the :key {short_text(event.key, 60)} differs from that in the :value", event.line)
             event.key, event.value = pair
         yield with_result(lines, event)
+
+
+def require_processes(lines: Lines, history: ClientHistory, events: Sequence[ClientEvent]) -> None:
+    """Without any :process, there is one client. Raises FormatError if only some events lack it."""
+    nameless = [event for event in events if event.process is None]
+    if len(events) > len(nameless) > 0:
+        raise lines.error("this event has no :process, but others have one", nameless[0].line)
+    if nameless:
+        history.assumptions.append("no event has a :process, so all are of one client")
+    for event in nameless:
+        event.process = 0
+
+
+def with_invocations(completions: Sequence[ClientEvent]) -> Iterator[ClientEvent]:
+    """Add each invocation as early as it can have been. So no order in real time is invented."""
+    requests: dict[Hashable, deque[ClientEvent]] = {}
+    for event in completions:
+        requests.setdefault(event.process, deque()).append(replace(event, type="invoke", time=None))
+    yield from (waiting.popleft() for waiting in requests.values())
+    for event in completions:
+        yield event
+        if requests[event.process]:
+            yield requests[event.process].popleft()
 
 
 def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:
@@ -255,7 +284,8 @@ def fields_of(lines: Lines, line: int, item: Any) -> Fields:
     """Return the fields of an event by their names."""
     if not isinstance(item, dict):
         raise lines.error(f"expected a map for each event, not {text_of(to_hashable(item))[:60]!r}", line)
-    fields = {name_of(key): to_hashable(value) for key, value in item.items()}
+    is_plain = type(item) is PlainMap
+    fields = {name_of(key): value if is_plain else to_hashable(value) for key, value in item.items()}
     if len(fields) < len(item) and sum(name_of(key) in FIELDS for key in item) > len(FIELDS & fields.keys()):
         raise lines.error('an event has a duplicate key, such as :value and "value"', line)
     return fields
@@ -267,16 +297,16 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
     has_steps = isinstance(value, tuple) and all(isinstance(each, tuple) for each in value)
     if fields.get("f") is None and (has_steps or name_of(fields.get("type")) in ("fail", "info")):
         fields["f"] = "txn"
-    missing = [name for name in ("process", "type", "f") if name not in fields]
-    if missing:
-        raise lines.error(f"an event needs :process, :type and :f, but this one has no :{', :'.join(missing)}", line)
-    process = fields["process"]
+    if "type" not in fields or "f" not in fields:
+        missing = ", :".join(name for name in ("type", "f") if name not in fields)
+        raise lines.error(f"an event needs :type and :f, but this one has no :{missing}", line)
+    process = fields.get("process")
     kind = name_of(fields["type"])
     function = name_of(fields["f"])
     if kind not in EVENT_TYPES:
         expected = ", :".join(EVENT_TYPES)
         raise lines.error(f"invalid :type {text_of(fields['type'])}: expected :{expected}", line)
-    if isinstance(process, bool) or not isinstance(process, int):
+    if "process" in fields and type(process) is not int:
         if kind != "info" and name_of(process) != "nemesis":
             raise lines.error(f"invalid :process {text_of(process)}: expected a number, or :nemesis", line)
         history.notes[f"events of {text_of(process)}, which is no client"] += 1
@@ -288,6 +318,7 @@ def edn_event(lines: Lines, history: ClientHistory, line: int, fields: Fields) -
         value = (key, (old, new))
     event = ClientEvent(kind, process, function, fields.get("key"), value, fields.get("result"), line=line)  # type: ignore[arg-type]
     event.error = fields.get("error")
+    event.is_final = fields.get("final?") is True
     event.time = fields["time"] if type(fields.get("time")) in (int, float, Decimal, Fraction) else None
     return event
 

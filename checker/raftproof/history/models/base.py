@@ -5,8 +5,18 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Seq
 from copy import copy
 from typing import Any, ClassVar, NamedTuple
 
-from raftproof.history.events import SILENT, UNKNOWN, ClientCall, ClientHistory, Operation, Unknown
+from raftproof.history.events import (
+    SILENT,
+    UNKNOWN,
+    ClientCall,
+    ClientHistory,
+    Operation,
+    Unknown,
+    with_deadlines,
+    with_unseen_alike,
+)
 from raftproof.history.refusals import Refusal
+from raftproof.history.unique_values import UniqueValues
 from raftproof.history.values import ResultAtRevision, distinct, same, short_text, text_of, to_hashable
 
 State = Hashable
@@ -15,7 +25,9 @@ StepCounter = Callable[[int], None]
 """Counts steps of work as configurations, and raises LimitError at a limit."""
 
 LINEARIZABLE = "linearizable"
+SEQUENTIAL = "sequential"
 INVARIANTS = "invariants"
+FINAL_READS = "final-reads"
 
 MIN_LOST_WRITES = 3
 """This many writes without success suggest a store without a quorum. Single ones also fail in a healthy store."""
@@ -90,10 +102,10 @@ class Model:
     functions: ClassVar[frozenset[str]] = frozenset()
     """The supported functions."""
 
-    consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE,)
+    consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL)
     """The consistency models that can be checked, the default first."""
 
-    needs_search: ClassVar[bool] = True
+    needs_search: bool = True
     """False if `anomalies` finds all violations."""
 
     without_value: ClassVar[frozenset[str]] = frozenset()
@@ -145,6 +157,18 @@ class Model:
     def without_unseen_writes(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
         """Leave out operations of unknown outcome that no linearization needs. This makes explanations smaller."""
         return calls
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """Return operations that are linearizable exactly if these are, but easier to search. They keep their numbers."""
+        return self.without_unseen_writes(calls)
+
+    def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
+        """Return whether an operation of a part sees a value that was certainly overwritten before, or never written."""
+        return False
+
+    def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
+        """Return the operations of a part, if they only read and write one value, and never write the same twice."""
+        return None
 
     def anomalies(self, calls: Sequence[ClientCall], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """Yield violations that need no search for a linearization. Only the first one is taken."""
@@ -290,6 +314,50 @@ class SingleValueModel(Model):
                 spare -= 1
             kept.append(call)
         return kept
+
+    def _is_register(self, calls: Sequence[ClientCall]) -> bool:
+        has_own_step = type(self).step not in (SingleValueModel.step, KeyValue.step)
+        return not has_own_step and all(
+            call.operation.function in (self.reads, "write", "put", "cas") for call in calls
+        )
+
+    def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:
+        if not self._is_register(calls) or any(call.operation.function == "cas" for call in calls):
+            return None
+        reads = [call for call in calls if call.operation.function == self.reads]
+        found = UniqueValues(self.first, [call for call in calls if call.operation.function != self.reads], reads)
+        return found if found.are_unique else None
+
+    def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
+        value = self.seen(call.operation, call.result)
+        if value is UNKNOWN or not self._is_register(calls):
+            return False
+        writes = [each for each in calls if each.invoked < call.end and not self.is_read(each.operation, each.result)]
+        certain = [each for each in writes if each.result is not UNKNOWN and each.end < call.invoked]
+        overwritten_at = max((each.invoked for each in certain), default=None)
+        if overwritten_at is None and same(value, self.first):
+            return False
+        sources = (each for each in writes if same(value, self._written(each.operation)[0]))
+        return all(overwritten_at is not None and (each.completed or call.end) < overwritten_at for each in sources)
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """The only write of a value precedes the first operation that sees it. Unseen values are all alike."""
+        if type(self).step not in (SingleValueModel.step, KeyValue.step) or all(call.completed for call in calls):
+            return calls
+        if not self._is_register(calls):
+            return self.without_unseen_writes(calls)
+        compared = {distinct(call.operation.value[0]) for call in calls if call.operation.function == "cas"}  # type: ignore[index]
+        compared |= {distinct(call.result) for call in calls} | {distinct(self.absent)}
+        calls = with_unseen_alike(
+            self.without_unseen_writes(calls), ("write", "put"), lambda value: distinct(value) in compared
+        )
+        seen = ((self.seen(call.operation, call.result), call) for call in calls)
+        return with_deadlines(calls, self._written, seen, initial=(self.first,))
+
+    def _written(self, operation: Any) -> Sequence[Hashable]:
+        if operation.function == self.reads:
+            return ()
+        return (operation.value[1] if operation.function == "cas" else operation.value,)
 
     def _wanted_values(self, calls: Sequence[ClientCall]) -> set[Hashable]:
         """Return the values that outcomes depend on, and those from which unknown compare-and-sets lead to them."""

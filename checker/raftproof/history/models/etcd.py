@@ -23,7 +23,7 @@ from typing import Any, NamedTuple
 
 from msgspec import UNSET
 
-from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines, with_unseen_alike
 from raftproof.history.models.base import Model, State
 from raftproof.history.models.etcd_messages import (
     FIRST_REVISION,
@@ -35,12 +35,15 @@ from raftproof.history.models.etcd_messages import (
     InitialStore,
     PutResult,
     converted,
+    document_of,
     request_of,
     require_own_fields,
 )
 from raftproof.history.refusals import Refusal
 from raftproof.history.values import Items, ResultAtRevision, text_of, to_hashable
 from raftspec import keyvalue as spec
+
+Changes = Mapping[int, Mapping[str, Any]]
 
 
 @dataclass(frozen=True)
@@ -65,12 +68,21 @@ class Etcd(Model):
     `numbers` has those that the history records: "version", "create_revision", "mod_revision", and "revision" for the
     store's revision in results. Other numbers are ignored. A revision counts the writes of all keys, so if one is
     recorded, the keys cannot be judged separately.
+
+    `likely_changes` has the value that each revision has given to each key, None for a deletion, if the store itself
+    has told them. They only guide the search.
     """
 
     name = "etcd"
     functions = frozenset({"get", "put", "delete", "cas", "list", "txn"})
 
-    def __init__(self, numbers: Iterable[str] = (*NUMBERS, "revision"), initial: EtcdStore | None = None) -> None:
+    def __init__(
+        self,
+        numbers: Iterable[str] = (*NUMBERS, "revision"),
+        initial: EtcdStore | None = None,
+        likely_changes: Changes | None = None,
+    ) -> None:
+        self._likely_changes = likely_changes
         recorded = frozenset(numbers)
         self._numbers = [name for name in NUMBERS if name in recorded]
         self._counts_revisions = bool(recorded - {"version"})
@@ -121,12 +133,31 @@ class Etcd(Model):
                 numbers.add("revision")
                 recorded = recorded.result
             numbers |= set(numbers_in(recorded))
-        fitted = Etcd(numbers)
+        fitted = Etcd(numbers, None, self._likely_changes)
         if history.initial is not UNKNOWN:
-            fitted = Etcd(numbers, fitted._store_of(history.initial))
+            fitted = Etcd(numbers, fitted._store_of(history.initial), self._likely_changes)
         if not fitted.together and any(call.operation.function == "list" for call in history.calls):
             fitted.together = "keys are listed, which reads all of them"
         return fitted
+
+    def guided(self, calls: Sequence[ClientCall]) -> Model | None:
+        return EtcdGuide(self, self._likely_changes) if self._likely_changes and self._counts_revisions else None
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """The only put of a document precedes the first get that sees it. Unseen documents are all alike."""
+        if all(call.completed for call in calls) or any(
+            call.operation.function not in ("get", "put") for call in calls
+        ):
+            return calls
+        seen = [(record.value, call) for call in calls if (record := record_in(call))]
+        documents = {document for document, _ in seen}
+
+        def written(operation: Operation) -> list[Hashable]:
+            return [each.document for each in request_of(operation).success if isinstance(each, spec.Put)]
+
+        calls = with_unseen_alike(calls, ["put"], lambda value: written(Operation("put", "any", value))[0] in documents)
+        initial = [record.document for _, record in (self._initial.records if self._initial else ())]
+        return with_deadlines(calls, written, seen, initial)
 
     def refusals(self) -> Mapping[tuple[str, Refusal], Hashable]:
         return {
@@ -222,6 +253,30 @@ class Etcd(Model):
         return (f"revision {state.revision}: " if self._counts_revisions else "") + (records or "empty")
 
 
+class EtcdGuide(Model):
+    """A store in which each revision makes the known changes."""
+
+    def __init__(self, store: Etcd, changes: Changes) -> None:
+        self._store = store
+        self._changes = changes
+
+    def initial(self) -> State:
+        return self._store.initial()
+
+    def is_read(self, operation: Operation, result: Any) -> bool:
+        return self._store.is_read(operation, result)
+
+    def step(self, state: Any, operation: Operation, result: Any) -> State | None:
+        after: Any = self._store.step(state, operation, result)
+        if after is None or after.revision == state.revision:
+            return after  # type: ignore[no-any-return]
+        changed = dict.fromkeys(dict(state.records).keys() - dict(after.records).keys())
+        changed |= {key: record.document for key, record in set(after.records) - set(state.records)}
+        expected = self._changes.get(after.revision, {})
+        is_expected = changed == {key: None if value is None else document_of(value) for key, value in expected.items()}
+        return after if is_expected else None
+
+
 def matches(executed: Executed, recorded: Any) -> bool:
     """Return whether a recorded result is possible. Omitted fields are."""
     wanted, answer, before = executed
@@ -240,6 +295,13 @@ def matches(executed: Executed, recorded: Any) -> bool:
     if isinstance(recorded, DeleteResult) and recorded.deleted not in (UNSET, int(answer.succeeded)):
         return False
     return recorded.previous is UNSET or record_matches(before.get(wanted.key), recorded.previous)
+
+
+def record_in(call: ClientCall) -> Any:
+    """Return the record that a get has read, or that a put has replaced; None or UNSET without one."""
+    recorded = call.result.result if isinstance(call.result, ResultAtRevision) else call.result
+    found = None if recorded is UNKNOWN else converted(recorded, RESULTS[call.operation.function])
+    return found.previous if isinstance(found, PutResult) else found
 
 
 def shows_state(wanted: spec.Operation, recorded: Any) -> bool:

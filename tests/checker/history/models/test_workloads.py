@@ -3,7 +3,7 @@
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from copy import deepcopy
-from itertools import combinations, count
+from itertools import combinations, count, permutations, product
 from random import Random
 from typing import Any
 
@@ -117,7 +117,9 @@ def can_commit(level: str, left: list[ClientCall], done: list[ClientCall], store
     """Try all orders of the commits, and for each transaction all snapshots; the first committer wins."""
 
     def must_see(call: ClientCall, other: ClientCall) -> bool:
-        applies = call.process == other.process if "session" in level else level.startswith("str")
+        applies = (
+            call.process == other.process if "session" in level or level == "sequential" else level.startswith("str")
+        )
         return applies and other.completed is not None and other.completed < call.invoked
 
     def written(call: Any) -> set[int]:
@@ -137,20 +139,67 @@ def can_commit(level: str, left: list[ClientCall], done: list[ClientCall], store
     return not left
 
 
+def has_weak_order(level: str, committed: Sequence[Any], others: Sequence[Any]) -> bool:
+    """Try all orders of the commits. They are the order of the writes, too."""
+    dirty = {(key, value) for call in others for action, key, value in call.operation.value if action != "r"}
+
+    def may_read(key: int, value: Any, own: Any, earlier: list[Any], last: Any) -> bool:
+        """`earlier` are the stores up to the transaction's turn. `own` is None without a write of the key."""
+        if level == "read-committed":
+            return (value or None) in ([own] if own else [store.get(key) for store in earlier])
+        if not isinstance(value, tuple):
+            written = {(key, item) for call in committed for action, key, item in call.operation.value if action != "r"}
+            return value == own if own else value is None or (key, value) in written | dirty
+        clean = tuple(item for item in value if (key, item) not in dirty)
+        mine = own[len(earlier[-1].get(key, ())) :] if own else ()
+        return value[len(value) - len(mine) :] == mine and clean == last.get(key, ())[: len(clean)]
+
+    for order in permutations(committed):
+        stores: list[Any] = [{}]
+        reads = []
+        for call in order:
+            store = dict(stores[-1])
+            for action, key, value in call.operation.value if call.result is UNKNOWN else call.result:
+                if action != "r":
+                    execute("", store, "txn", [(action, key, value)])
+                elif call.result is not UNKNOWN:
+                    reads.append(
+                        (key, value, store[key] if store.get(key) != stores[-1].get(key) else None, list(stores))
+                    )
+            stores.append(store)
+        if all(may_read(*read, stores[-1]) for read in reads):
+            return True
+    return False
+
+
+def is_sequential(model: str, calls: Sequence[ClientCall]) -> bool:
+    def keeps_processes(order: Sequence[ClientCall]) -> bool:
+        return not any(b.process == a.process and b.completed and b.end < a.invoked for a, b in combinations(order, 2))
+
+    every = (order for some in outcomes(calls) for order in permutations(some) if keeps_processes(order))
+    tries = ((deepcopy(EMPTY[model]), order) for order in every)
+    return any(all(agrees(model, store, call) for call in order) for store, order in tries)
+
+
 def compared(model: str, level: str, seed: int, size: int) -> str:
     events = list(simulated(model, Random(seed), size, faults=0.5))
     initial = EMPTY[model] if "bank" in model else UNKNOWN
     judgement = judge_history(events, model=model, consistency=level, initial=initial, shrink=False)
     calls = judgement.history.calls
-    if model in TRANSACTIONS:
+    if level.startswith("read-"):
+        everything = [*calls, *judgement.history.failed]
+        is_allowed = any(
+            has_weak_order(level, some, [c for c in everything if c not in some]) for some in outcomes(calls)
+        )
+    elif model in TRANSACTIONS:
         is_allowed = any(can_commit(level, some, [], [{}]) for some in outcomes(calls))
     else:
-        is_allowed = is_linearizable(model, calls)
+        is_allowed = (is_sequential if level == "sequential" else is_linearizable)(model, calls)
     assert judgement.verdict == (answer_without_violation(judgement) if is_allowed else "reject"), str(judgement)
     return judgement.verdict
 
 
-CASES = [(model, "linearizable") for model in EMPTY] + [(m, level) for m in TRANSACTIONS for level in ISOLATION_LEVELS]
+CASES = [*product(EMPTY, ["linearizable", "sequential"]), *product(TRANSACTIONS, ISOLATION_LEVELS)]
 
 
 @pytest.mark.parametrize(("model", "level"), CASES)
@@ -160,9 +209,12 @@ def test_the_verdict_is_that_of_brute_force(model: str, level: str, seed: int, s
     compared(model, level, seed, size)
 
 
-@pytest.mark.parametrize(("model", "level"), CASES)
+# Registers show no order of their writes, so only an invented value breaks read uncommitted.
+@pytest.mark.parametrize(("model", "level"), [case for case in CASES if case != ("rw-register", "read-uncommitted")])
 def test_the_comparison_sees_both_verdicts(model: str, level: str) -> None:
-    answers = Counter(compared(model, level, seed, 5) for seed in range(40))
+    answers = Counter(
+        compared(model, level, seed, 5) for seed in range(150 if level in ("sequential", "read-uncommitted") else 40)
+    )
     assert min(answers["accept"], answers["reject"]) >= 2
 
 

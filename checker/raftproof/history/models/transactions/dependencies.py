@@ -2,22 +2,25 @@
 
 An edge says that one moment precedes another. A serializable transaction is one moment. Under snapshot isolation it has
 two, its snapshot and its commit, and the writers of a key do not overlap. A history is allowed if the graph has no
-cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016).
+cycle for some order of the versions of each key (Adya 1999; Cerone & Gotsman 2016). Read committed has no
+anti-dependencies (rw), and read uncommitted only the order of the writes.
 
 Reads do not always show that order. The rest of it is chosen pair by pair, and a choice is undone when it leads to a
 cycle (dynamic backtracking, Ginsberg 1993). So an accepted history has an execution, and no anomaly is overlooked.
 """
 
 from bisect import bisect_left
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections import defaultdict, deque
+from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
+from heapq import heapify, heappop, heappush
 from itertools import pairwise
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-import networkx as nx
+import msgspec
 
 from raftproof.history.events import ClientCall
 from raftproof.history.models.base import Anomaly, DependencyCycle, Precedence, StepCounter
-from raftproof.history.models.transactions.versions import INITIAL, Versions
+from raftproof.history.models.transactions.versions import INITIAL, READ_COMMITTED, READ_UNCOMMITTED, Versions
 from raftproof.history.values import short_text
 
 MAX_CYCLES = 6
@@ -38,7 +41,7 @@ REASONS = {
 }
 
 
-class Moment(NamedTuple):
+class Moment(msgspec.Struct, frozen=True, order=True, cache_hash=True, gc=False):
     """A node: the snapshot or the commit of a transaction, or a tick of the CLOCK.
 
     `position` is the event in the history near which it probably happened. The search starts with that order.
@@ -59,7 +62,7 @@ class WriteOrder(NamedTuple):
         return WriteOrder(self.key, self.later, self.earlier)
 
 
-class Dependency(NamedTuple):
+class Dependency(msgspec.Struct, frozen=True, gc=False):
     """An edge: `kind` is in REASONS, or "" within a transaction. It may exist only because of a `choice`."""
 
     source: Moment
@@ -91,8 +94,9 @@ class DependencyGraph:
             if call.completed or number in read_writers
         }
         self._start = self._commit
-        self._graph: Any = nx.MultiDiGraph()
-        self._graph.add_nodes_from(self._commit.values())
+        # Lists of edges: networkx takes several times the time and the memory.
+        self._edges_from: dict[Moment, list[Dependency]] = defaultdict(list)
+        self._edges_to: dict[Moment, list[Dependency]] = defaultdict(list)
         if level.endswith("snapshot-isolation"):
             self._start = {number: Moment(calls[number].invoked, number) for number in self._commit}
             for number in self._commit:
@@ -108,12 +112,14 @@ class DependencyGraph:
 
         `max_staleness` adds a condition: a transaction follows those that completed this many events before it began.
         """
-        for edges in (self._data_edges(), self._time_edges(max_staleness)):
-            for edge in edges:
-                self._add(edge)
-            cycle = self._short_cycle()
-            if cycle:
-                return self._anomaly([cycle])
+        self._add_all(self._data_edges())
+        self._add_all(self._time_edges(max_staleness))
+        if not self._sort():
+            cycle = self._short_cycle(("wr", "ww", "rw")) or self._short_cycle(REASONS)
+            assert cycle is not None
+            return self._anomaly([cycle])
+        if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
+            return None  # the other writes may have the order of the moments
         conflict = self._order_versions()
         return self._anomaly(conflict.cycles) if conflict else None
 
@@ -121,7 +127,13 @@ class DependencyGraph:
 
     def _add(self, edge: Dependency) -> None:
         self._count(1)
-        self._graph.add_edge(edge.source, edge.target, edge)
+        self._add_all([edge])
+
+    def _add_all(self, edges: Iterable[Dependency]) -> None:
+        """Add edges without counting them: the known ones take time in proportion to the history."""
+        for edge in edges:
+            self._edges_from[edge.source].append(edge)
+            self._edges_to[edge.target].append(edge)
 
     def _data_edges(self) -> Iterator[Dependency]:
         """Yield the edges that follow from the reads."""
@@ -129,7 +141,7 @@ class DependencyGraph:
             known_orders = list(pairwise(versions.ordered))
             known_orders += [(versions.ordered[-1], later) for later in self._unordered[key]]
             for writer, readers in versions.readers.items():
-                if writer == INITIAL:
+                if writer == INITIAL or self._level == READ_UNCOMMITTED:
                     continue
                 for reader in readers:
                     yield Dependency(self._commit[writer], self._start[reader], "wr", key)
@@ -144,6 +156,8 @@ class DependencyGraph:
         choice = None if is_known else order
         if earlier != INITIAL:
             yield Dependency(self._commit[earlier], self._start[later], "ww", key, choice)
+        if self._level in (READ_COMMITTED, READ_UNCOMMITTED):
+            return
         for reader in self._keys[key].readers.get(earlier, ()):
             if reader != later:
                 yield Dependency(self._start[reader], self._commit[later], "rw", key, choice)
@@ -182,9 +196,23 @@ class DependencyGraph:
 
     # The order of versions
 
+    def _sort(self) -> bool:
+        """Rank the moments, the earliest first where the edges allow it (Kahn). Return False if there is a cycle."""
+        moments = {*self._commit.values(), *self._edges_from, *self._edges_to}
+        waiting = {moment: len(self._edges_to[moment]) for moment in moments}
+        ready = [moment for moment, edges in waiting.items() if not edges]
+        heapify(ready)
+        while ready:
+            moment = heappop(ready)
+            self._rank[moment] = len(self._rank)
+            for edge in self._edges_from[moment]:
+                waiting[edge.target] -= 1
+                if not waiting[edge.target]:
+                    heappush(ready, edge.target)
+        return len(self._rank) == len(moments)
+
     def _order_versions(self) -> Conflict | None:
         """Choose orders of writes until the order of the moments is an execution. Return a conflict if none is."""
-        self._rank = {moment: rank for rank, moment in enumerate(nx.lexicographical_topological_sort(self._graph))}
         is_execution = False
         while not is_execution:
             is_execution = True
@@ -240,49 +268,74 @@ class DependencyGraph:
 
     def _undo(self, choice: WriteOrder) -> None:
         del self._chosen[choice]
-        self._graph.remove_edges_from((edge.source, edge.target, edge) for edge in self._order_edges(choice))
+        for edge in self._order_edges(choice):
+            if edge in self._edges_from[edge.source]:
+                self._edges_from[edge.source].remove(edge)
+                self._edges_to[edge.target].remove(edge)
 
     def _reorder(self, edge: Dependency) -> bool:
         """Change the order of the moments for a new edge; False if it closes a cycle (Pearce & Kelly 2006)."""
         if self._rank[edge.source] < self._rank[edge.target]:
             return True
         affected = range(self._rank[edge.target], self._rank[edge.source] + 1)
-        after = self._reachable(edge.target, self._graph.successors, affected)
+        after = self._reachable(edge.target, affected, is_forward=True)
         if edge.source in after:
             return False
-        before = self._reachable(edge.source, self._graph.predecessors, affected)
+        before = self._reachable(edge.source, affected, is_forward=False)
         moved = sorted(before, key=self._rank.__getitem__) + sorted(after, key=self._rank.__getitem__)
         free_ranks = sorted(self._rank[moment] for moment in moved)
         self._rank.update(zip(moved, free_ranks, strict=True))
         return True
 
-    def _reachable(self, start: Moment, neighbours: Callable[[Moment], Iterable[Moment]], ranks: range) -> set[Moment]:
+    def _reachable(self, start: Moment, ranks: range, is_forward: bool) -> set[Moment]:
+        edges = self._edges_from if is_forward else self._edges_to
         found = {start}
         frontier = {start}
         while frontier:
-            frontier = {other for each in frontier for other in neighbours(each) if self._rank[other] in ranks} - found
+            neighbours = {edge.target if is_forward else edge.source for each in frontier for edge in edges[each]}
+            frontier = {moment for moment in neighbours - found if self._rank[moment] in ranks}
             found |= frontier
         self._count(len(found))
         return found
 
     # Reports
 
-    def _short_cycle(self) -> tuple[Dependency, ...] | None:
-        """Return a cycle that is easy to read: a short one, with few anti-dependencies. None if there is no cycle."""
-        components = [each for each in nx.strongly_connected_components(self._graph) if len(each) > 1]
-        components += [{moment} for moment in nx.nodes_with_selfloops(self._graph)]
+    def _short_cycle(self, kinds: Collection[str]) -> tuple[Dependency, ...] | None:
+        """Return a cycle of these kinds that is easy to read: a short one, with few anti-dependencies; or None."""
+        import networkx as nx  # slow to import
+
+        unranked = (moment for moment in self._edges_from if moment not in self._rank)
+        edges = [edge for moment in unranked for edge in self._edges_from[moment] if edge.kind in ("", *kinds)]
+        graph = nx.DiGraph((edge.source, edge.target) for edge in edges)
+        components = [each for each in nx.strongly_connected_components(graph) if len(each) > 1]
+        components += [{moment} for moment in nx.nodes_with_selfloops(graph)]
         if not components:
             return None
-        smallest = self._graph.subgraph(min(components, key=len))
-        cycles = [self._cycle(edge) for _, _, edge in sorted(smallest.edges(keys=True))[:MAX_CLOSING_EDGES]]
+        smallest = min(components, key=lambda each: (len(each), min(each)))
+        inside = [edge for edge in edges if edge.source in smallest and edge.target in smallest]
+        allowed = set(inside)
+        closing = sorted(inside, key=lambda edge: (edge.source, edge.target, edge.kind))[:MAX_CLOSING_EDGES]
+        cycles = [self._cycle(edge, allowed) for edge in closing]
         return min(cycles, key=lambda cycle: (len(cycle), sum(edge.kind == "rw" for edge in cycle)))
 
-    def _cycle(self, closing: Dependency) -> tuple[Dependency, ...]:
+    def _cycle(self, closing: Dependency, allowed: Collection[Dependency] | None = None) -> tuple[Dependency, ...]:
         """Return a shortest cycle through an edge. Of parallel edges, it prefers those that need no choice."""
-        cycle = [closing]
-        for source, target in pairwise(nx.shortest_path(self._graph, closing.target, closing.source)):
-            cycle.append(min(self._graph[source][target], key=lambda edge: (bool(edge.choice), edge.kind == "rw")))
-        return tuple(cycle)
+        reached_by = {closing.target: closing}
+        frontier = deque([closing.target])
+        while closing.source not in reached_by:
+            for edge in sorted(
+                self._edges_from[frontier.popleft()], key=lambda each: (bool(each.choice), each.kind == "rw")
+            ):
+                is_useful = edge in allowed if allowed else self._rank[edge.target] <= self._rank[closing.source]
+                if is_useful and edge.target not in reached_by:
+                    reached_by[edge.target] = edge
+                    frontier.append(edge.target)
+        path = []
+        moment = closing.source
+        while moment != closing.target:
+            path.append(reached_by[moment])
+            moment = path[-1].source
+        return (closing, *reversed(path))
 
     def _anomaly(self, cycles: Sequence[Sequence[Dependency]]) -> Anomaly:
         shown = tuple(map(self._between_transactions, cycles[:MAX_CYCLES]))

@@ -1,14 +1,16 @@
 """Models of stores whose operations are transactions: lists of reads and writes."""
 
-from collections.abc import Hashable, Iterator, Sequence
+from collections.abc import Collection, Hashable, Iterator, Sequence
+from copy import copy
 from itertools import groupby
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import Anomaly, Model, SingleValueModel, State, StepCounter, require
-from raftproof.history.models.transactions.versions import INITIAL, Versions
-from raftproof.history.values import distinct, name_of, same, short_text
+from raftproof.history.models.base import SEQUENTIAL, Anomaly, Model, SingleValueModel, State, StepCounter, require
+from raftproof.history.models.transactions.dependencies import DependencyGraph
+from raftproof.history.models.transactions.versions import INITIAL, READ_COMMITTED, READ_UNCOMMITTED, Read, Versions
+from raftproof.history.values import Name, distinct, distinct_items, same, short_text
 
 ISOLATION_LEVELS = (
     "strict-serializable",
@@ -17,26 +19,33 @@ ISOLATION_LEVELS = (
     "strong-snapshot-isolation",
     "strong-session-snapshot-isolation",
     "snapshot-isolation",
+    SEQUENTIAL,
+    "repeatable-read",
+    READ_COMMITTED,
+    READ_UNCOMMITTED,
 )
 
-READS = ("r", "read")
+SAME_LEVELS = {SEQUENTIAL: "strong-session-serializable", "repeatable-read": "serializable"}
+"""Repeatable read allows only phantoms, and these models have no reads of predicates (Adya's PL-2.99)."""
 
 
-class MicroOperation(NamedTuple):
-    """A read or a write within a transaction."""
-
-    is_read: bool
-    key: Hashable
-    value: Any
+def spellings(*names: str) -> frozenset[Hashable]:
+    """Return names as texts, keywords and symbols."""
+    return frozenset(each for name in names for each in (name, Name(f":{name}"), Name(name)))
 
 
-def actions(operation: Operation, result: Any) -> Iterator[MicroOperation]:
-    """Yield the writes of a transaction, and its reads if it has a result."""
-    listed: Any = operation.value if result is UNKNOWN else result
-    for function, key, value in listed:
-        is_read = name_of(function) in READS
-        if not is_read or result is not UNKNOWN:
-            yield MicroOperation(is_read, key, value)
+READS = spellings("r", "read")
+
+MicroOperation = tuple[bool, Hashable, Any]
+"""Whether it is a read, the key and the value. A plain tuple, because a history has millions."""
+
+
+def actions(operation: Operation, result: Any) -> list[MicroOperation]:
+    """Return the writes of a transaction, and its reads if it has a result."""
+    if result is UNKNOWN:
+        requested: Any = operation.value
+        return [(False, action[1], action[2]) for action in requested if action[0] not in READS]
+    return [(function in READS, key, value) for function, key, value in result]
 
 
 class MultiRegister(SingleValueModel):
@@ -45,7 +54,7 @@ class MultiRegister(SingleValueModel):
     name = "multi-register"
     functions = frozenset({"txn"})
     unit = "key"
-    writes: tuple[str, ...] = ("w", "write")
+    writes = spellings("w", "write")
 
     def initial(self) -> State:
         return frozenset()
@@ -60,25 +69,29 @@ class MultiRegister(SingleValueModel):
         return frozenset(values.items())
 
     def is_read(self, operation: Operation, result: Any) -> bool:
-        return all(action.is_read for action in actions(operation, result))
+        return all(is_read for is_read, _, _ in actions(operation, result))
 
     def observes(self, call: ClientCall) -> bool:
-        return any(action.is_read for action in actions(call.operation, call.result))
+        return any(is_read for is_read, _, _ in actions(call.operation, call.result))
 
     def check(self, operation: Operation, result: Any) -> None:
-        request = self._request_in(operation.value)
+        request = self._request_in(operation.value, is_result=False)
         if result is not UNKNOWN:
-            require(same(request, self._request_in(result)), "the reads and writes of the invocation", result)
+            require(same(request, self._request_in(result, True)), "the reads and writes of the invocation", result)
 
-    def _request_in(self, listed: Any) -> tuple[Any, ...]:
-        """Return a list of reads and writes without the values of the reads. Raises ValueError if it is invalid."""
+    def _request_in(self, listed: Any, is_result: bool) -> tuple[Any, ...]:
+        """Return reads and writes as one flat list, without the values of reads. Raises ValueError if it is invalid."""
         require(isinstance(listed, tuple), "a list of reads and writes", listed)
-        request = []
+        request: list[Any] = []
         for action in listed if isinstance(listed, tuple) else ():
-            is_valid = isinstance(action, tuple) and len(action) == 3 and name_of(action[0]) in READS + self.writes
-            require(is_valid, f"[:r key value] or [:{self.writes[0]} key value]", action)
-            function, key, _ = action
-            request.append((function, key) if name_of(function) in READS else action)
+            size = len(action) if isinstance(action, tuple) else 0
+            if (size == 3 or (size == 2 and not is_result)) and action[0] in READS:
+                request += action[:2]
+            elif size == 3 and action[0] in self.writes:
+                request += action
+            else:
+                write = min(each for each in self.writes if isinstance(each, str))
+                require(False, f"[:r key value] or [:{write} key value]", action)
         return tuple(request)
 
     def show(self, state: State) -> str:
@@ -102,8 +115,15 @@ class ReadWriteRegister(MultiRegister):
     likely_staleness: tuple[int, ...] = (0, 64)
     """Executions that lag at most this many events behind real time are tried first: there are far fewer of them."""
 
+    _failed_writes: Collection[Hashable] = ()
+
     def fitted(self, history: ClientHistory) -> Model:
-        model: Any = super().fitted(history)
+        model: Any = copy(super().fitted(history))
+        model._failed_writes = {
+            distinct((call.operation.key, key, value))
+            for call in history.failed
+            for _, key, value in actions(call.operation, UNKNOWN)
+        }
         written = set()
         for call in history.calls:
             for _, key, value in actions(call.operation, UNKNOWN):
@@ -115,59 +135,72 @@ class ReadWriteRegister(MultiRegister):
         return model  # type: ignore[no-any-return]
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
+        level = SAME_LEVELS.get(consistency, consistency)
+        is_weak = level in (READ_COMMITTED, READ_UNCOMMITTED)
         keys: dict[Hashable, Versions] = {}
         for number, call in enumerate(calls):
             for is_read, key, value in actions(call.operation, call.result):
                 versions = keys.get(distinct(key)) or keys.setdefault(distinct(key), Versions(key))
                 if not is_read:
                     versions.writes.setdefault(number, []).append(value)
-                elif not self._add_read(versions, number, value):
+                elif not self._add_read(versions, number, value, is_weak):
                     reason = f"a read of key {short_text(key)} contradicts earlier steps of its own transaction"
                     yield Anomaly("internal", reason, (call,))
         for versions in keys.values():
-            for found in self._find_writers(versions):
+            if level == READ_UNCOMMITTED:
+                self._forget_uncommitted(versions, calls)
+            for found in self._find_writers(versions, level):
                 reason = f"key {short_text(versions.key)}: {found.reason}"
                 yield Anomaly(found.name, reason, tuple(calls[number] for number in found.transactions))
-        yield from self._cycles(calls, list(keys.values()), consistency, count)
+        yield from self._cycles(calls, list(keys.values()), level, count)
+
+    def _forget_uncommitted(self, versions: Versions, calls: Sequence[ClientCall]) -> None:
+        """Take the values of failed transactions out of the reads. Those of unknown outcome may have failed, too."""
+        writers = versions.writers_by_value()
+        store = calls[0].operation.key
+
+        def counts(value: Any) -> bool:
+            writer = writers.get(distinct(value))
+            if writer is None:
+                return distinct((store, versions.key, value)) not in self._failed_writes
+            return calls[writer].completed is not None
+
+        versions.reads = [read._replace(elements=tuple(filter(counts, read.elements))) for read in versions.reads]
 
     def _cycles(
         self, calls: Sequence[ClientCall], keys: Sequence[Versions], level: str, count: StepCounter
     ) -> Iterator[Anomaly]:
-        from raftproof.history.models.transactions.dependencies import DependencyGraph  # networkx is slow to import
-
         def anomaly_with(max_staleness: int | None) -> Anomaly | None:
             return DependencyGraph(calls, keys, level, count).anomaly(max_staleness)
 
         if level in ("strict-serializable", "strong-snapshot-isolation"):
             anomaly = anomaly_with(max_staleness=0)
-        elif any(anomaly_with(staleness) is None for staleness in self.likely_staleness):
+        elif level not in (READ_COMMITTED, READ_UNCOMMITTED) and any(
+            anomaly_with(staleness) is None for staleness in self.likely_staleness
+        ):
             anomaly = None
         else:
             anomaly = anomaly_with(max_staleness=None)
         if anomaly:
             yield anomaly
 
-    def _add_read(self, versions: Versions, reader: int, value: Any) -> bool:
-        """Record a read; return whether it agrees with the earlier steps of its transaction."""
-        own = versions.writes.get(reader)
-        return same(value, own[-1] if own else versions.reads.setdefault(reader, value))
+    def _add_read(self, versions: Versions, reader: int, value: Any, may_differ: bool) -> bool:
+        """Record a read; return whether it has its transaction's writes, and what that has read before."""
+        if own := versions.writes.get(reader):
+            return same(value, own[-1])
+        return versions.add_read(Read(reader, () if same(value, self.first) else (value,)), may_differ)
 
-    def _elements(self, read: Any) -> tuple[Any, ...]:
-        """Return the written values that a read shows."""
-        return () if same(read, self.first) else (read,)
-
-    def _find_writers(self, versions: Versions) -> Iterator[KeyAnomaly]:
+    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
         """Record who reads each version. Yield the anomalies of reads whose values are no committed version."""
         writers = versions.writers_by_value()
-        for reader, read in versions.reads.items():
-            writer = INITIAL
-            for value in self._elements(read):
-                if distinct(value) not in writers:
-                    reason = f"{short_text(value)} is read, but its write failed or is not in the history"
-                    yield KeyAnomaly("G1a", reason, (reader,))
-                writer = writers[distinct(value)]
-            if writer != INITIAL and not same(value, versions.writes[writer][-1]):
-                reason = f"{short_text(value)} is read, but its transaction wrote more after it"
+        for reader, elements, _ in versions.reads:
+            if not all(map(writers.__contains__, distinct_items(elements))):
+                value = next(value for value in elements if distinct(value) not in writers)
+                reason = f"{short_text(value)} is read, but its write failed or is not in the history"
+                yield KeyAnomaly("G1a", reason, (reader,))
+            writer = writers[distinct(elements[-1])] if elements else INITIAL
+            if writer != INITIAL and level != READ_UNCOMMITTED and not same(elements[-1], versions.writes[writer][-1]):
+                reason = f"{short_text(elements[-1])} is read, but its transaction wrote more after it"
                 yield KeyAnomaly("G1b", reason, (writer, reader))
             versions.readers[writer].append(reader)
 
@@ -176,7 +209,7 @@ class ListAppend(ReadWriteRegister):
     """Lists with `txn` [[:append key value] [:r key nil] ...], for an isolation level."""
 
     name = "list-append"
-    writes = ("append",)
+    writes = spellings("append")
     likely_staleness = ()
     with_initial_value = Model.with_initial_value
 
@@ -195,28 +228,30 @@ class ListAppend(ReadWriteRegister):
         for is_read, _, value in actions(operation, result):
             require(not is_read or isinstance(value, tuple | None), "a list or nil", value)
 
-    def _add_read(self, versions: Versions, reader: int, value: Any) -> bool:
-        own = tuple(versions.writes.get(reader, ()))
+    def _add_read(self, versions: Versions, reader: int, value: Any, may_differ: bool) -> bool:
         items = value or ()
-        before_own = versions.reads.setdefault(reader, items[: len(items) - len(own)])
-        return same(before_own + own, items)
+        own = tuple(versions.writes.get(reader, ()))
+        before_own = items[: len(items) - len(own)]
+        has_own = not own or same(before_own + own, items)
+        return has_own and versions.add_read(Read(reader, before_own, own if may_differ else ()), may_differ)
 
-    def _elements(self, read: Any) -> tuple[Any, ...]:
-        return tuple(read)
-
-    def _find_writers(self, versions: Versions) -> Iterator[KeyAnomaly]:
+    def _find_writers(self, versions: Versions, level: str) -> Iterator[KeyAnomaly]:
         """Also record the order of the versions: the longest read shows it, and all others must be its prefixes."""
-        yield from super()._find_writers(versions)
-        witness, longest = max(versions.reads.items(), key=lambda item: len(item[1]), default=(INITIAL, ()))
-        if len(set(map(distinct, longest))) < len(longest):
+        yield from super()._find_writers(versions, level)
+        lists = [(read.reader, read.elements + read.own) for read in versions.reads]
+        witness, longest = max(lists, key=lambda each: len(each[1]), default=(INITIAL, ()))
+        order = distinct_items(longest)
+        if len(set(order)) < len(order):
             yield KeyAnomaly("duplicate-elements", "an element occurs twice", (witness,))
-        for reader, read in versions.reads.items():
-            if not same(read, longest[: len(read)]):
+        for reader, items in lists:
+            if distinct_items(items) != order[: len(items)]:
                 yield KeyAnomaly("incompatible-order", "neither read is a prefix of the other", (reader, witness))
         writers = versions.writers_by_value()
-        for writer, values in groupby(longest, key=lambda value: writers[distinct(value)]):
-            if not same(tuple(values), tuple(versions.writes[writer])):
-                yield KeyAnomaly(
-                    "G0", "the appends of a transaction are not read together and in order", (writer, witness)
-                )
+        groups = [(writer, tuple(values)) for writer, values in groupby(order, key=writers.__getitem__)]
+        for number, (writer, values) in enumerate(groups, 1):
+            appended = distinct_items(tuple(versions.writes[writer]))
+            # The last transaction may still be open. If its reader must not see that, it is G1b.
+            if values != (appended[: len(values)] if number == len(groups) else appended):
+                reason = "the appends of a transaction are not read together and in order"
+                yield KeyAnomaly("G0", reason, (writer, witness))
             versions.ordered.append(writer)

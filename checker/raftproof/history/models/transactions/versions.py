@@ -6,12 +6,23 @@ A transaction is named by its index in the list of calls. A version is named by 
 from collections import defaultdict
 from collections.abc import Hashable
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, NamedTuple
 
-from raftproof.history.values import distinct
+from raftproof.history.values import distinct, same
 
 INITIAL = -1
 """The writer of the initial version of a key."""
+
+READ_COMMITTED = "read-committed"
+READ_UNCOMMITTED = "read-uncommitted"
+
+
+class Read(NamedTuple):
+    """The written values that a read shows: a list, or at most one. Its transaction's `own` appends follow them."""
+
+    reader: int
+    elements: tuple[Any, ...]
+    own: tuple[Any, ...] = ()
 
 
 @dataclass
@@ -21,16 +32,23 @@ class Versions:
     Attributes:
         key: The key.
         writes: For each writer, its values in order.
-        reads: For each reader, the value that it found before its own writes.
+        reads: In the order of their transactions.
         ordered: The first versions, whose order the reads show. All others follow them, in an unknown order.
         readers: For each version, the transactions that read it.
     """
 
     key: Hashable
     writes: dict[int, list[Any]] = field(default_factory=dict)
-    reads: dict[int, Any] = field(default_factory=dict)
+    reads: list[Read] = field(default_factory=list)
     ordered: list[int] = field(default_factory=lambda: [INITIAL])
     readers: dict[int, list[int]] = field(default_factory=lambda: defaultdict(list))
+
+    def add_read(self, read: Read, may_differ: bool) -> bool:
+        """Return False if its transaction has read something else before, unless that `may_differ`."""
+        if not may_differ and self.reads and self.reads[-1].reader == read.reader:
+            return same(self.reads[-1].elements, read.elements)
+        self.reads.append(read)
+        return True
 
     def writers_by_value(self) -> dict[Hashable, int]:
         """Return the writer of each value, by its `distinct` form."""

@@ -1,17 +1,17 @@
 """The base class of the workloads that have invariants, and their queries of a history."""
 
 from collections.abc import Hashable, Iterable, Sequence
-from typing import Any
+from typing import Any, ClassVar
 
 from raftproof.history.events import ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Model
+from raftproof.history.models.base import FINAL_READS, INVARIANTS, LINEARIZABLE, SEQUENTIAL, Model
 from raftproof.history.values import distinct, short_text
 
 
 class Workload(Model):
     """A model with invariants, whose state is `first` at the beginning."""
 
-    consistencies = (LINEARIZABLE, INVARIANTS)
+    consistencies: ClassVar[tuple[str, ...]] = (LINEARIZABLE, SEQUENTIAL, INVARIANTS)
     without_value = frozenset({"read", "dequeue", "drain"})
     blind = frozenset({"add", "enqueue", "transfer"})
 
@@ -28,6 +28,11 @@ class Workload(Model):
         self.check(Operation("read"), value)
         return type(self)(value)
 
+    def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
+        if consistency == FINAL_READS and not all(any(call.is_final for call in calls) for calls in by_key(history)):
+            return "no read with a result is marked as final (:final? true)"
+        return super().lacks_evidence(history, consistency)
+
     def assumptions(self) -> tuple[str, ...]:
         first = "any balances that explain its first read" if self.first is None else short_text(self.first)
         return (f"the {self.name} begins with {first}",)
@@ -40,6 +45,10 @@ def invocation(call: ClientCall) -> int:
 def answered(calls: Sequence[ClientCall], *functions: str) -> list[Any]:
     """Return the operations with one of these functions that have a result."""
     return [call for call in calls if call.operation.function in functions and call.completed is not None]
+
+
+def with_final_reads_only(calls: Sequence[ClientCall]) -> list[ClientCall]:
+    return [call for call in calls if call.is_final or call.operation.function != "read"]
 
 
 def by_key(history: ClientHistory) -> Iterable[list[ClientCall]]:

@@ -8,8 +8,8 @@ from collections.abc import Iterator, Sequence
 from typing import Any, NamedTuple
 
 from raftproof.history.events import UNKNOWN, Operation
-from raftproof.history.models.base import Anomaly, StepCounter, require
-from raftproof.history.models.workloads.common import Workload, in_order_of_events
+from raftproof.history.models.base import FINAL_READS, Anomaly, StepCounter, require
+from raftproof.history.models.workloads.common import Workload, in_order_of_events, with_final_reads_only
 
 FREE_INTERVALS = 100
 """Intervals of sums that do not count for the limit of a search: it stops exponential work, not long histories."""
@@ -31,6 +31,7 @@ class Counter(Workload):
 
     name = "counter"
     functions = frozenset({"add", "read"})
+    consistencies = (*Workload.consistencies, FINAL_READS)
 
     def step(self, state: Any, operation: Operation, result: Any) -> Any:
         if operation.function == "add":
@@ -48,7 +49,7 @@ class Counter(Workload):
         unknown_sums = [(0, 0)]  # of the additions that never complete
         open_additions: dict[int, int] = {}  # the amounts of the others, by the number of the operation
         open_reads: dict[int, OpenRead] = {}
-        for position, call in in_order_of_events(calls):
+        for position, call in in_order_of_events(with_final_reads_only(calls) if consistency == FINAL_READS else calls):
             is_addition = call.operation.function == "add"
             amount = call.operation.value
             if call.completed is None:

@@ -10,7 +10,7 @@ from itertools import groupby
 from typing import Any
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
-from raftproof.history.models.base import INVARIANTS, Anomaly, State, StepCounter, require
+from raftproof.history.models.base import FINAL_READS, INVARIANTS, Anomaly, State, StepCounter, require
 from raftproof.history.models.workloads.common import (
     Workload,
     answered,
@@ -29,6 +29,7 @@ class GrowingSet(Workload):
 
     name = "set"
     functions = frozenset({"add", "read"})
+    consistencies = (*Workload.consistencies, FINAL_READS)
     needs_search = False
 
     def step(self, state: Any, operation: Operation, result: Any) -> State | None:
@@ -36,6 +37,9 @@ class GrowingSet(Workload):
             return (*state, operation.value)
         is_right = result is UNKNOWN or Multiset(map(distinct, result)) == Multiset(set(map(distinct, state)))
         return tuple(state) if is_right else None
+
+    def observable(self, state: Any) -> Hashable:
+        return frozenset(map(distinct, state))
 
     def check(self, operation: Operation, result: Any) -> None:
         if operation.function == "read":
@@ -61,6 +65,10 @@ class GrowingSet(Workload):
         for call in calls:
             if call.operation.function == "add":
                 adds.setdefault(distinct(call.operation.value), []).append(call)
+        if consistency == FINAL_READS:
+            for read in reads:
+                yield from self._disorder([read], adds) if read.is_final else ()
+            return
         if consistency == INVARIANTS and reads:
             *earlier_reads, last_read = reads
             yield from read_then_lost(earlier_reads, last_read)

@@ -2,14 +2,21 @@
 
 A queue is hard for the search: each order of concurrent enqueues is another state, and a wrong one shows only when the
 elements are taken, much later. So the search is first *guided*: it looks ahead at the order in which they are taken.
+
+With unique elements and no drain, it needs no search. Such a history is linearizable unless an element is invented,
+repeated or overtaken, or the queue seems empty while it cannot be (Henzinger, Sezgin and Vafeiadis, "Aspect-Oriented
+Linearizability Proofs", 2013).
 """
 
+import math
+from bisect import bisect_left
 from collections import Counter as Multiset
 from collections import deque
 from collections.abc import Hashable, Iterator, Mapping, Sequence
+from copy import copy
 from typing import Any, NamedTuple
 
-from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
+from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation, with_deadlines
 from raftproof.history.models.base import INVARIANTS, LINEARIZABLE, Anomaly, Model, State, StepCounter, require
 from raftproof.history.models.workloads.common import (
     Workload,
@@ -49,11 +56,30 @@ class Queue(Workload):
     _taken: Mapping[Hashable, Taken] = {}  # by key and element
     _knows_all = False  # whether every dequeue and drain has a result
 
+    def fitted(self, history: ClientHistory) -> Model:
+        model = copy(super().fitted(history))
+        requests = [call.operation for call in history.calls]
+        elements = [distinct((each.key, each.value)) for each in requests if each.function == "enqueue"]
+        has_drain = any(each.function == "drain" for each in requests)
+        model.needs_search = bool(model.initial()) or has_drain or len(set(elements)) < len(elements)
+        return model
+
     def guided(self, calls: Sequence[ClientCall]) -> Model:
         guide = Queue(self.first)
         guide._taken = {(taken.call.operation.key, taken.value): taken for taken in taken_in(calls)}
         guide._knows_all = all(call.completed or call.operation.function == "enqueue" for call in calls)
         return guide
+
+    def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
+        """An enqueue of unknown outcome is only needed if its element is taken, and then before that."""
+        taken = [(each.value, each.call) for each in taken_in(calls)]
+        elements = {distinct(value) for value, _ in taken}
+        needed = [
+            call
+            for call in calls
+            if call.completed or call.operation.function != "enqueue" or distinct(call.operation.value) in elements
+        ]
+        return with_deadlines(needed, lambda each: [each.value] * (each.function == "enqueue"), taken, self.first)
 
     def _overtakes(self, enqueue: Operation, other: Hashable) -> bool:
         """Return whether a new element is taken before another one that is in the queue."""
@@ -116,6 +142,10 @@ class Queue(Workload):
             offered.update(distinct(call.operation.value) for call in enqueues)
             yield from reordered([call for call in enqueues if offered[distinct(call.operation.value)] == 1], calls)
         yield from self._lost(calls)
+        if consistency == LINEARIZABLE and not self.needs_search:
+            stays = stays_in(calls)
+            yield from overtaken_for_good(stays)
+            yield from wrongly_empty(stays, answered(calls, "dequeue"))
 
     def _taken_too_often(self, enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]) -> Iterator[Anomaly]:
         """No element is taken more often than it was enqueued before."""
@@ -173,3 +203,64 @@ def reordered(unique_enqueues: Sequence[ClientCall], calls: Sequence[ClientCall]
         elif last and taken.precedes(last):
             causes = tuple({last.call, last_enqueue, enqueue, taken.call})
             yield Anomaly("reordered", f"{short_text(enqueue.operation.value)} overtakes an earlier element", causes)
+
+
+class Stay(NamedTuple):
+    """A unique element: its enqueue, and its dequeue if it can have one."""
+
+    enqueue: ClientCall
+    dequeue: ClientCall | None
+
+    @property
+    def leaves_from(self) -> float:
+        """The element is certainly in the queue from the completion of its enqueue up to this position."""
+        return self.dequeue.invoked if self.dequeue else math.inf
+
+    @property
+    def calls(self) -> tuple[ClientCall, ...]:
+        return (self.enqueue, self.dequeue) if self.dequeue else (self.enqueue,)
+
+
+def stays_in(calls: Sequence[ClientCall]) -> list[Stay]:
+    """Dequeues of unknown outcome get the elements that no other has: the earliest the oldest, which is never worse."""
+    takers = {distinct(taken.value): taken.call for taken in taken_in(calls)}
+    unknown = (call for call in calls if call.completed is None and call.operation.function == "dequeue")
+    enqueues = [call for call in calls if call.operation.function == "enqueue"]
+    stays = []
+    for enqueue in sorted(enqueues, key=lambda call: call.completed or math.inf):
+        taker = takers.get(distinct(enqueue.operation.value))
+        if taker or enqueue.completed:
+            stays.append(Stay(enqueue, taker or next(unknown, None)))
+    return stays
+
+
+def overtaken_for_good(stays: Sequence[Stay]) -> Iterator[Anomaly]:
+    """No element is taken while an earlier one is certainly there. `stays` are sorted by the ends of their enqueues."""
+    waiting = deque(stay for stay in stays if stay.enqueue.completed)
+    longest: Stay | None = None
+    for stay in sorted(stays, key=lambda each: each.enqueue.invoked):
+        while waiting and waiting[0].enqueue.end < stay.enqueue.invoked:
+            longest = max(filter(None, (longest, waiting.popleft())), key=lambda each: each.leaves_from)
+        if longest and stay.dequeue and (stay.dequeue.completed or math.inf) < longest.leaves_from:
+            new, old = (short_text(each.enqueue.operation.value) for each in (stay, longest))
+            yield Anomaly("lost", f"{new} is taken, but the earlier {old} is not", (longest.enqueue, *stay.calls))
+
+
+def wrongly_empty(stays: Sequence[Stay], dequeues: Sequence[ClientCall]) -> Iterator[Anomaly]:
+    """At some moment of a dequeue that finds no element, none is certainly there."""
+    periods: list[list[Stay]] = []  # without a gap; each of its stays ends later than the one before
+    for stay in stays:
+        if stay.enqueue.completed is None or stay.leaves_from < stay.enqueue.end:
+            continue
+        if not periods or periods[-1][-1].leaves_from < stay.enqueue.end:
+            periods.append([stay])
+        elif periods[-1][-1].leaves_from < stay.leaves_from:
+            periods[-1].append(stay)
+    for empty in (call for call in dequeues if call.result is None):
+        begun = bisect_left(periods, empty.invoked, key=lambda period: period[0].enqueue.end)
+        if begun and empty.end < periods[begun - 1][-1].leaves_from:
+            during = [
+                each for each in periods[begun - 1] if each.enqueue.end < empty.end and empty.invoked < each.leaves_from
+            ]
+            causes = (empty, *(call for stay in during for call in stay.calls))
+            yield Anomaly("not-empty", "the queue has an element at every moment of this dequeue", causes)

@@ -1,0 +1,99 @@
+"""Histories as people write them: without invocations or processes, with short reads, and with final reads."""
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from raftproof.errors import FormatError
+from raftproof.history import judge_history
+from raftproof.history.formats.edn import edn_value, plain_map
+from raftproof.history.values import to_hashable
+
+SKEW = """{:process 0, :type :ok, :value [[:append :a 1] [:r :b []]]}
+{:process 1, :type :ok, :value [[:append :b 1] [:r :a []]]}"""
+
+STALE = "{:process 0, :type :ok, :f :write, :value 1}\n{:process %d, :type :ok, :f :read, :value nil}"
+
+FUZZY = """{:process 1, :type :ok, :value [[:append :a 1]]}
+{:process 0, :type :ok, :value [[:r :a []] [:r :a [1]]]}"""
+
+DIRTY = "{:process 1, :type :fail, :value [[:append :a 1]]}\n{:process 0, :type :ok, :value [[:r :a [%d]]]}"
+
+COUNTED = """{:process 0, :type :ok, :f :add, :value 7}
+{:process 0, :type :ok, :f :read, :value %s}
+{:process 0, :type :ok, :f :read, :value %s, :final? %s}"""
+
+
+def verdict(folder: Path, text: str, **options: Any) -> str:
+    (folder / "history.edn").write_text(text)
+    return judge_history(folder / "history.edn", **options).verdict
+
+
+@pytest.mark.parametrize(
+    ("text", "model", "level", "expected"),
+    [
+        (SKEW, "list-append", "serializable", "reject"),
+        (SKEW, "list-append", "repeatable-read", "reject"),
+        (SKEW, "list-append", "strong-snapshot-isolation", "accept"),
+        (STALE % 0, "register", "linearizable", "reject"),
+        (STALE % 0, "register", "sequential", "reject"),
+        (STALE % 1, "register", "linearizable", "accept"),  # the read may have begun before the write
+        ((STALE % 0).replace(":process 0,", ""), "register", "linearizable", "reject"),
+        ("{:type :invoke, :value [[:r :a]]}\n{:type :ok, :value [[:r :a []]]}", "list-append", None, "accept"),
+        (FUZZY, "list-append", "read-committed", "accept"),
+        (FUZZY, "list-append", "repeatable-read", "reject"),
+        (DIRTY % 1, "list-append", "read-committed", "reject"),
+        (DIRTY % 1, "list-append", "read-uncommitted", "accept"),
+        (DIRTY % 2, "list-append", "read-uncommitted", "reject"),
+        (COUNTED % (0, 7, "true"), "counter", "final-reads", "accept"),
+        (COUNTED % (0, 7, "true"), "counter", "invariants", "reject"),
+        (COUNTED % (7, 0, "true"), "counter", "final-reads", "reject"),
+        (COUNTED % (0, 0, "false"), "counter", "final-reads", "inconclusive"),
+        (COUNTED % ("[]", "[7]", "true"), "set", "final-reads", "accept"),
+        (COUNTED % ("[7]", "[]", "true"), "set", "final-reads", "reject"),
+    ],
+)
+def test_the_verdict(text: str, model: str, level: str, expected: str, tmp_path: Path) -> None:
+    assert verdict(tmp_path, text, model=model, consistency=level) == expected
+
+
+@pytest.mark.parametrize(
+    ("text", "says"),
+    [
+        (SKEW.replace(":process 1,", ""), "line 2: this event has no :process"),
+        (f"{{:process 0, :type :invoke, :value [[:append :a 1] [:r :b]]}}\n{SKEW}", "process 1 has no open operation"),
+        ("{:type :ok, :value [[:r :a]]}", "expected .:r key value."),
+    ],
+)
+def test_a_lost_part_is_no_abbreviation(text: str, says: str, tmp_path: Path) -> None:
+    with pytest.raises(FormatError, match=says):
+        verdict(tmp_path, text, model="list-append")
+
+
+PIECES = [
+    *"[[]] , ",
+    ":a",
+    ":b",
+    " :c ",
+    "0",
+    "1",
+    " -2 ",
+    "nil",
+    " true ",
+    " [1 2] ",
+    "[:r :a nil]",
+    "}",
+    "{",
+    ".5",
+    "N",
+]
+
+
+@given(st.lists(st.sampled_from(PIECES), max_size=12))
+def test_a_plain_line_means_the_same_as_token_by_token(pieces: list[str]) -> None:
+    for line in ("{" + "".join(pieces) + "}", "{:value [" + " ".join(pieces) + "]}"):
+        if found := plain_map(line):
+            assert repr(sorted(to_hashable(found).pairs, key=repr)) == repr(sorted(edn_value(line).pairs, key=repr))
