@@ -1,47 +1,105 @@
-"""The CPU time of `raftproof judge history` and of Porcupine, on Porcupine's own test data. Needs Go.
+"""The CPU time of `raftproof judge history` and of Porcupine. Needs Go.
 
-    python -m benchmarks.histories
+    python -m benchmarks.histories          # Porcupine's own test data; medians of three
+    python -m benchmarks.histories grid     # generated histories with timeouts, valid and invalid
 
-Each row is one call with all its files, start-up included; medians of three. Fails if the answers differ.
+Times include the start. A program gets MAX_CPU_SECONDS for a history of the grid. Fails if the answers differ, or if
+Porcupine decides a history and raftproof does not.
 """
 
 import os
 import re
+import resource
 import shutil
 import subprocess
 import sys
 from collections.abc import Sequence
+from itertools import product
 from pathlib import Path
 from statistics import median
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
 
 from adapters.toolchains import go_program
+from tests.checker.history.long_histories import Shape
 
 MODULE = Path(__file__).parent / "porcupine"
 
+RAFTPROOF = [sys.executable, "-m", "raftproof", "judge", "history"]
+
 ROWS = {"all": "*/*", "registers": "jepsen/*", "c50-ok": "kv/c50-ok.txt", "c01-ok": "kv/c01-ok.txt"}
 
+GRID = list(product(("register", "unique", "keyvalue"), (1_000, 10_000), (5, 20), (0.0, 0.02), (None, 0.9)))
+"""The fields of each `Shape`."""
 
-def measure(command: Sequence[str | Path]) -> tuple[list[str], float]:
-    """Return the answers of a command, and its CPU seconds."""
+MAX_CPU_SECONDS = 10
+
+
+class Measurement(NamedTuple):
+    """The answers of a command, and its CPU seconds."""
+
+    answers: list[str]
+    seconds: float
+
+    @property
+    def is_decided(self) -> bool:
+        return self.answers in (["ACCEPT"], ["REJECT"])
+
+    def __str__(self) -> str:
+        return f"{self.seconds:.2f} s" if self.is_decided else "undecided"
+
+
+def measure(command: Sequence[str | Path], max_seconds: int = resource.RLIM_INFINITY) -> Measurement:
+    def limit() -> None:
+        resource.setrlimit(resource.RLIMIT_CPU, (max_seconds, max_seconds))
+
     before = sum(os.times()[2:4])
-    output = subprocess.run(command, capture_output=True, text=True, check=False).stdout
-    return re.findall(r"(?m)^([A-Z]+): ", output), sum(os.times()[2:4]) - before
+    output = subprocess.run(command, capture_output=True, text=True, check=False, preexec_fn=limit).stdout
+    return Measurement(re.findall(r"(?m)^([A-Z]+): ", output), sum(os.times()[2:4]) - before)
 
 
-def main() -> None:
-    if shutil.which("go") is None:
-        sys.exit("this benchmark needs Go, which is not installed")
-    programs = [str(go_program(MODULE, "porcupine"))], [sys.executable, "-m", "raftproof", "judge", "history"]
+def compare_on_test_data(porcupine: Path) -> None:
     where = ["go", "list", "-m", "-f", "{{.Dir}}/test_data", "github.com/anishathalye/porcupine"]
     data = Path(subprocess.check_output(where, cwd=MODULE, text=True).strip())
     print("| histories | files | Porcupine | raftproof |\n|---|--:|--:|--:|")
     for name, pattern in ROWS.items():
         files = sorted(path for path in data.glob(pattern) if path.stat().st_size)
-        runs = [measure([*program, *files]) for program in programs * 3]
-        if any(answers != runs[0][0] or len(answers) != len(files) for answers, _ in runs):
+        runs = [measure([*program, *files]) for program in [[str(porcupine)], RAFTPROOF] * 3]
+        if any(answers != runs[0].answers or len(answers) != len(files) for answers, _ in runs):
             sys.exit(f"{name}: the answers differ")
         theirs, ours = (median(seconds for _, seconds in runs[side::2]) for side in (0, 1))
         print(f"| {name} | {len(files)} | {theirs:.2f} s | {ours:.2f} s |", flush=True)
+
+
+def compare_on_grid(porcupine: Path, folder: Path) -> None:
+    print("| kind | operations | clients | timeouts | valid | Porcupine | raftproof |\n|---|--:|--:|--:|---|--:|--:|")
+    failures = []
+    for fields in GRID:
+        shape = Shape(*fields)
+        file = folder / f"history{shape.suffix}"
+        file.write_text(shape.text(), encoding="utf-8")
+        theirs = measure([porcupine, file], MAX_CPU_SECONDS)
+        ours = measure([*RAFTPROOF, file], MAX_CPU_SECONDS)
+        size = f"{shape.kind} | {shape.operations:,} | {shape.clients} | {shape.timeouts:.0%}"
+        print(f"| {size} | {'no' if shape.fault else 'yes'} | {theirs} | {ours} |", flush=True)
+        is_wrong = ours.is_decided and ours.answers != ["REJECT" if shape.fault else "ACCEPT"]
+        if is_wrong or (theirs.is_decided and ours.answers != theirs.answers):
+            failures.append(shape)
+    if failures:
+        sys.exit(f"the answers differ: {failures}")
+
+
+def main() -> None:
+    if sys.argv[1:] not in ([], ["grid"]):
+        sys.exit(__doc__)
+    if shutil.which("go") is None:
+        sys.exit("this benchmark needs Go, which is not installed")
+    porcupine = go_program(MODULE, "porcupine")
+    if sys.argv[1:]:
+        with TemporaryDirectory() as folder:
+            compare_on_grid(porcupine, Path(folder))
+    else:
+        compare_on_test_data(porcupine)
 
 
 if __name__ == "__main__":

@@ -16,7 +16,7 @@ from benchmarks.explore import COMPILED, ROOT, machine
 
 VERSION = "0.31.0"
 FOLDER = Path(f"~/.cache/raftproof/stateright-{VERSION}").expanduser()
-RUNS = 5
+RUNS = 3
 
 MODELS = [
     ("Paxos, 3 clients", "paxos check 3", "paxos", "paxos(3)"),

@@ -78,9 +78,9 @@ def abd(servers, clients, wrong=False):
 TWO_WRITERS = [Client((n, "write", n + 1), (1 - n, "read"), eager=True) for n in range(2)]
 WRITER_AND_READER = [Client((0, "write", 1), eager=True), Client((1, "read"), (2, "read"), eager=True)]
 
+SYSTEM = abd(2, TWO_WRITERS)
+WRONG = abd(3, WRITER_AND_READER, wrong=True)  # of two servers, a majority is all
 PROPERTIES = [linearizable(Register()), answered("read")]
 
 if __name__ == "__main__":
-    # Of two servers, a majority is all; so the mistake needs three.
-    system = abd(3, WRITER_AND_READER, wrong=True) if "--wrong" in sys.argv else abd(2, TWO_WRITERS)
-    print(describe(check(system, PROPERTIES)))
+    print(describe(check(WRONG if "--wrong" in sys.argv else SYSTEM, PROPERTIES)))

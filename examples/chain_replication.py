@@ -63,6 +63,8 @@ def all_answered(states, ghost):
     return all(client.answered == 2 for client in states[TAIL + 1 :])
 
 
+SYSTEM = chain_replication()
+WRONG = chain_replication(wrong=True)
 PROPERTIES = [
     linearizable(Register()),
     answered("read"),
@@ -70,4 +72,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(check(chain_replication("--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(WRONG if "--wrong" in sys.argv else SYSTEM, PROPERTIES)))

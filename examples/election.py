@@ -77,7 +77,9 @@ def election(collisions):
     return System([Server()] * SERVERS, Network.UNORDERED, lossy=False, scenario=Timing(collisions))
 
 
+SYSTEM = election(3)
+WRONG = election(float("inf"))
 PROPERTIES = [eventually("A leader is elected", leads)]
 
 if __name__ == "__main__":
-    print(describe(check(election(float("inf") if "--wrong" in sys.argv else 3), PROPERTIES)))
+    print(describe(check(WRONG if "--wrong" in sys.argv else SYSTEM, PROPERTIES)))

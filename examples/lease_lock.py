@@ -85,6 +85,8 @@ def lease_lock(clients=2, wrong=False):
     return System([LockService(), Storage(wrong), *[Worker()] * clients], Network.UNORDERED, lossy=False)
 
 
+SYSTEM = lease_lock()
+WRONG = lease_lock(wrong=True)
 PROPERTIES = [
     always("No update is lost", lambda states, _: states[STORAGE].value >= states.count("written"), over="cluster"),
     sometimes("A late client is refused", lambda state: state == "refused"),
@@ -92,4 +94,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(check(lease_lock(wrong="--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(WRONG if "--wrong" in sys.argv else SYSTEM, PROPERTIES)))

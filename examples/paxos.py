@@ -91,7 +91,9 @@ def paxos(clients=2, wrong=False):
     return System([Server(wrong)] * SERVERS + users, Network.UNORDERED, lossy=False, scenario=RecordCalls())
 
 
+SYSTEM = paxos()
+WRONG = paxos(wrong=True)
 PROPERTIES = [linearizable(Register()), answered("read")]
 
 if __name__ == "__main__":
-    print(describe(check(paxos(wrong="--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(WRONG if "--wrong" in sys.argv else SYSTEM, PROPERTIES)))

@@ -78,7 +78,9 @@ def primary_backup(wrong=False):
     return System([*[Server(wrong)] * 2, ViewService(), *clients], Network.UNORDERED, scenario=RecordCalls())
 
 
+SYSTEM = primary_backup()
+WRONG = primary_backup(wrong=True)
 PROPERTIES = [linearizable(Register()), answered("read")]
 
 if __name__ == "__main__":
-    print(describe(check(primary_backup("--wrong" in sys.argv), PROPERTIES)))
+    print(describe(check(WRONG if "--wrong" in sys.argv else SYSTEM, PROPERTIES)))

@@ -60,6 +60,7 @@ def two_phase_commit(resources=3, needed=None):
     return System([manager, *[ResourceManager()] * resources], permute=permute)
 
 
+SYSTEM = two_phase_commit()
 PROPERTIES = [
     always("Consistency", lambda one, other: (one, other) != ("committed", "aborted"), over="pair"),
     sometimes("All commit", lambda states, _: set(states[1:]) == {"committed"}, over="cluster"),
@@ -67,4 +68,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(check(two_phase_commit(), PROPERTIES, mode="exact")))
+    print(describe(check(SYSTEM, PROPERTIES, mode="exact")))

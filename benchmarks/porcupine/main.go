@@ -74,7 +74,7 @@ var kvModel = porcupine.Model{
 		s, in := state.(string), input.(kvInput)
 		switch in.op {
 		case "get":
-			return output.(string) == s, s
+			return output == nil || output.(string) == s, s
 		case "put":
 			return true, in.value
 		}
@@ -166,8 +166,8 @@ func kv(path string) []porcupine.Event {
 		events = append(events, porcupine.Event{Kind: porcupine.ReturnEvent, Value: m[6], Id: open[m[1]]})
 		delete(open, m[1])
 	}
-	if len(open) > 0 {
-		panic("operations under way at the end")
+	for _, i := range open { // they have timed out, and may take effect at any time
+		events = append(events, porcupine.Event{Kind: porcupine.ReturnEvent, Id: i})
 	}
 	return events
 }

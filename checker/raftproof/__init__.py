@@ -68,6 +68,7 @@ if TYPE_CHECKING:
         leads_to,
         no_deadlock,
         recoverable,
+        shared_variables,
         sometimes,
     )
     from raftproof.prove import (
@@ -138,6 +139,7 @@ __all__ = [
     "recoverable",
     "replay_lockstep",
     "scripted",
+    "shared_variables",
     "simulate",
     "smallest_deployment",
     "sometimes",

@@ -20,6 +20,7 @@ EXAMPLES = {
     "lease_lock": (280, 13),
     "chain_replication": (3_384, 8),
     "election": (607, 30),
+    "peterson": (20, 6),
 }
 """States, and steps of the counterexample with --wrong. The first three numbers of states are Stateright's too."""
 

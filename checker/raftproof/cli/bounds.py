@@ -12,7 +12,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.cli.options import CLUSTER, EVENTS, FEATURES, NETWORK, one_of
+from raftproof.cli.options import CLUSTER, EVENTS, FEATURES, NETWORK, SETTINGS, one_of
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from raftproof.raft.bounds import Bounds
@@ -39,10 +39,10 @@ BOUND_OPTIONS = {
     "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
     "torn_steps": FEATURES.flag("Crashes also happen between two outputs of a step."),
     "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),
-    "batch": FEATURES.option("N", "Maximum number of entries in one AppendEntries."),
-    "batch_bytes": FEATURES.option("N", "Maximum size of the commands in one AppendEntries. A command has 2 bytes."),
-    "election_rule": FEATURES.option("RULE", "Other quorums for elections, as in `raftproof prove quorum`."),
-    "commit_rule": FEATURES.option(
+    "batch": SETTINGS.option("N", "Maximum number of entries in one AppendEntries."),
+    "batch_bytes": SETTINGS.option("N", "Maximum size of the commands in one AppendEntries. A command has 2 bytes."),
+    "election_rule": SETTINGS.option("RULE", "Other quorums for elections, as in `raftproof prove quorum`."),
+    "commit_rule": SETTINGS.option(
         "RULE", "Other quorums for commits. Both leave out the properties about majorities."
     ),
     "network": NETWORK.option(
@@ -105,3 +105,11 @@ def has_bounds(context: typer.Context) -> bool:
     """Return whether the command line names a bound, even with its default value."""
     sources = (context.get_parameter_source(field.name) for field in fields(Bounds))
     return any(source and source.name == "COMMANDLINE" for source in sources)
+
+
+def refuse_for_model(context: typer.Context, allowed: Collection[str]) -> None:
+    """Raise UsageError if the command line has a parameter that does not apply to a model of the user."""
+    for parameter in context.command.params:
+        source = context.get_parameter_source(parameter.name or "")
+        if source and source.name == "COMMANDLINE" and parameter.name not in allowed:
+            raise UsageError(f"{parameter.opts[0]} cannot be combined with a model file, which has its own bounds")

@@ -32,6 +32,7 @@ SUBJECT = OptionGroup("Rules and properties")
 CLUSTER = OptionGroup("Bounds on the cluster")
 EVENTS = OptionGroup("Bounds on the number of events")
 FEATURES = OptionGroup("Bounds on the features")
+SETTINGS = OptionGroup("Settings of the servers")
 NETWORK = OptionGroup("Bounds on the network")
 LIMITS = OptionGroup("Limits")
 PARALLEL = OptionGroup("Parallel work")
@@ -43,6 +44,8 @@ CandidatesOption = Annotated[
 MutantOption = Annotated[
     str | None, SUBJECT.option("NAME", "Use a variant with a known bug; `raftproof mutants --list` lists them.")
 ]
+MODEL_HELP = "FILE.py with SYSTEM and PROPERTIES; FILE.py:NAME for another system. See docs/guides/protocols.md."
+ModelArgument = Annotated[str | None, typer.Argument(metavar="[MODEL]", help=MODEL_HELP)]
 RulesOption = Annotated[
     str | None, SUBJECT.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
 ]

@@ -1,7 +1,7 @@
 """Send a report to stdout or to a file, as the options say."""
 
 from pathlib import Path
-from typing import Any
+from typing import Any, Protocol
 
 import typer
 
@@ -16,10 +16,26 @@ STDOUT = "-"
 """The value of --json for stdout. The JSON document is then alone there."""
 
 
+class Report(Protocol):
+    """A report as JSON values and as text."""
+
+    @property
+    def document(self) -> dict[str, Any]: ...
+
+    @property
+    def text(self) -> str: ...
+
+
 def print_text(text: str, json_target: str | None) -> None:
     """Print a part of a report, unless --json has taken stdout."""
     if json_target != STDOUT:
         typer.echo(text)
+
+
+def print_report(report: Report, json_target: str | None) -> None:
+    """Print a report, and write it as --json says."""
+    write_json(report.document, json_target)
+    print_text(report.text, json_target)
 
 
 def print_judgement(judgement: Judgement, json_target: str | None) -> int:

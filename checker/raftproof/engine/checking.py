@@ -15,6 +15,7 @@ from raftproof.engine.audit.determinism import verify_deterministic
 from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.counterexamples import counterexample, explained
+from raftproof.engine.direct import DirectSearch, may_be_one_machine
 from raftproof.engine.liveness import Behaviours
 from raftproof.engine.monitor import require_distinct_names
 from raftproof.engine.protocol import Engine, SearchOptions
@@ -76,14 +77,15 @@ def check(
     progress: Callable[[Progress], None] | None = None,
     bounds: dict[str, Any] | None = None,
     fingerprints: bool = False,
-    trace_arcs: Callable[[list[tuple[Value, Value]]], frozenset[Arc]] | None = None,
+    trace_arcs: Callable[[list[tuple[int, Value, Value]]], frozenset[Arc]] | None = None,
 ) -> Result:
     """Explore every behaviour of a system and check the properties.
 
     Args:
         system: The model.
         properties: The properties to check. Their names must differ.
-        mode: The engine. The default is "covering" where it applies, otherwise "exact".
+        mode: The engine. The default is "covering" where it applies, otherwise "exact"; for a single process
+            without messages, it is "exact" without tables.
             "covering" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
             "exact" visits every state, finds shortest counterexamples and decides all kinds of properties.
             "reference" does the same in the simplest way, without compiled code and symmetry.
@@ -98,7 +100,7 @@ def check(
         progress: Called a few times a second.
         bounds: A description of the model's own limits, which is copied to the result.
         fingerprints: Compute `Result.fingerprints`.
-        trace_arcs: Gets the explored steps as (state, input), and returns `Result.arcs`.
+        trace_arcs: Gets the explored steps as (pid, state, input), and returns `Result.arcs`.
 
     Returns:
         The verdict and the figures. After a limit, Ctrl-C or a lack of memory, the verdict is "inconclusive".
@@ -121,18 +123,22 @@ def check(
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = _with_witnesses(properties)
     options = SearchOptions(Limits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
-    mode = mode or _default_mode(system, properties)
-    if mode not in MODES:
-        raise unknown_name("mode", mode, MODES)
-
-    engine = ENGINES[mode](system, properties, options)
+    if mode is None and not fingerprints and may_be_one_machine(system, properties):
+        mode = "exact"
+        engine: Engine = DirectSearch(system, properties, options)
+    else:
+        mode = mode or _default_mode(system, properties)
+        if mode not in MODES:
+            raise unknown_name("mode", mode, MODES)
+        engine = ENGINES[mode](system, properties, options)
     with without_garbage_collection():
         _run(engine)
         if engine.inconclusive_reason and not engine.limit:
-            # Merged states include unreachable ones, so a violation among them may be false. Covering mode is exact.
-            mode = "covering"
+            # Merged states include unreachable ones, so a violation among them may be false; or a direct search has met
+            # a message. The default mode always decides.
+            mode = _default_mode(system, properties)
             spent = engine.budget
-            spent.note(f"{engine.inconclusive_reason}: exploring again in covering mode")
+            spent.note(f"{engine.inconclusive_reason}: exploring again in {mode} mode")
             engine = ENGINES[mode](system, properties, options)
             engine.budget.continue_from(spent)
             gc.collect()  # frees the tables of the first search
@@ -268,6 +274,7 @@ def _result(engine: Engine, mode: Mode, bounds: dict[str, Any]) -> Result:
         bounds=bounds,
         stuck=engine.stuck if complete else None,
         warning=warning,
+        fair_inputs=system.fair_inputs,
         unused=_unused(engine, mode) if complete and system.audit else None,
     )
 
@@ -291,7 +298,7 @@ def _unused(engine: Engine, mode: Mode) -> tuple[Unused, ...]:
     return usage.unused(skips_deliveries=mode == "covering")
 
 
-def _explored_steps(engine: Engine) -> list[tuple[Value, Value]]:
+def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:
     """Return the steps that the scenario has allowed, without the permutations that only verify the symmetry."""
     evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
-    return [(before, input) for _, before, input in engine.answers().steps if (before, input) in evaluated]
+    return [(pid, before, input) for pid, before, input in engine.answers().steps if (before, input) in evaluated]

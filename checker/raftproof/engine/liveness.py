@@ -188,7 +188,8 @@ class Behaviours:
         if checked.kind is Kind.NO_DEADLOCK:
             return self._deadlock(checked)
         for triggers, goals in self._obligations(checked):
-            lasso = FairSearch(self.edges, checked.unfair, self._repeats).lasso(triggers, goals)
+            search = FairSearch(self.edges, checked.unfair, self._repeats, self._semantics.system.fair_inputs)
+            lasso = search.lasso(triggers, goals)
             if lasso:
                 found = self._counterexample(checked.name, [*lasso.stem, *lasso.loop])
                 loop_start = self._counterexample(checked.name, lasso.stem).length
@@ -234,7 +235,8 @@ class Behaviours:
 class FairSearch:
     """Finds weakly fair behaviours in a graph. Inputs for which `unfair` is true are never required.
 
-    `repeats` has the edges, as (state, event), that deliver a duplicate or only send messages again.
+    `repeats` has the edges, as (state, event), that deliver a duplicate or only send messages again. With
+    `fair_inputs`, each input is an action of its own.
     """
 
     def __init__(
@@ -242,7 +244,9 @@ class FairSearch:
         edges: Callable[[int], list[Edge]],
         unfair: Callable[[Hashable], bool] | None,
         repeats: Container[tuple[int, Event]] = (),
+        fair_inputs: bool = False,
     ) -> None:
+        self._fair_inputs = fair_inputs
         self._edges = edges
         self._repeats = repeats
         self._is_unfair = cache(lambda event: unfair is not None and truth_value(unfair(event.input), "unfair"))
@@ -273,7 +277,7 @@ class FairSearch:
         if (state, event) in self._repeats:
             # A resend is an action of its own, so that a process cannot avoid its other inputs by resending forever.
             return None if isinstance(event.input, Deliver) else event
-        return event if isinstance(event.input, Deliver) else event.pid
+        return event if self._fair_inputs or isinstance(event.input, Deliver) else event.pid
 
     def _enabled(self, state: int) -> set[Action]:
         return {self._action(state, event) for event, _ in self._edges(state)} - {None}

@@ -54,7 +54,7 @@ class Engine(Protocol):
     counterexample: Counterexample | None
 
     inconclusive_reason: str | None
-    """Why the search has no verdict although it reached no limit. Only an engine that over-approximates sets it."""
+    """Why the search has no verdict although it reached no limit. `check` then tries the default mode."""
 
     def run(self) -> None:
         """Explore until every state is visited, a property is violated, or a limit is reached.

@@ -169,6 +169,9 @@ class Result:
     warning: str | None = None
     """A likely mistake in the model."""
 
+    fair_inputs: bool = False
+    """Whether liveness assumes weak fairness of each input, and not only of each process."""
+
     partitions: int = 1
     """Parts that were explored separately. With several, the numbers of states and transitions are sums, in which
     shared ones count repeatedly, and `peak_memory` is that of the largest."""

@@ -211,14 +211,14 @@ class Semantics:
     def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
         """Return the step of a process, None for a disabled input, or the exception it raised."""
         key = (self.same_process[pid], before, input)
-        try:
-            return self.cached_steps[key]
-        except KeyError:
-            pass
+        step = self.cached_steps.get(key, DEFER)  # DEFER is never cached
+        if step is not DEFER:
+            return step
         step = execute_step(self.system.processes[pid], before, input)
         if isinstance(step, Step):
             state = self._states[self.same_process[pid]].add_after(before, step.state)
-            step = Step(state, step.sends and self._stored(pid, step.sends), step.outputs)
+            sends = step.sends and self._stored(pid, step.sends)
+            step = tuple.__new__(Step, (state, sends, step.outputs))  # three times as fast as Step(...)
         self.cached_steps[key] = step
         return step
 

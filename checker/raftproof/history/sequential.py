@@ -1,4 +1,4 @@
-"""The search for a sequentially consistent order (Lamport 1979): each process keeps its order, real time does not count.
+"""The search for a sequentially consistent order (Lamport 1979): only the order of each process counts.
 
 Unlike linearizability, this cannot be judged key by key. A configuration has the progress of each process, the state of
 each part, and the operations of unknown outcome that have taken effect. The search is depth first, and tries the

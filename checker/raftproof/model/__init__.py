@@ -1,5 +1,6 @@
 """The input of the checker: processes, a network, a scenario, properties."""
 
+from raftproof.model.actions import shared_variables
 from raftproof.model.process import DEFER, START, Deferral, Deliver, Process, Send, Step, Value
 from raftproof.model.properties import (
     Kind,
@@ -48,5 +49,6 @@ __all__ = [
     "leads_to",
     "no_deadlock",
     "recoverable",
+    "shared_variables",
     "sometimes",
 ]

@@ -37,7 +37,8 @@ class KnownValues:
     def add(self, value: V) -> V:
         """Return the first value that is equal to this one. Raises ModelError if the two are not identical."""
         first: V = self._first.setdefault(value, value)
-        require_identical(self._noun, first, value)
+        if first is not value:
+            require_identical(self._noun, first, value)
         return first
 
     def add_after(self, before: V, after: V) -> V:

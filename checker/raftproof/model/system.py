@@ -205,6 +205,9 @@ class System:
     Turn it off only for processes that remember their own results, and test them in another way.
     """
 
+    fair_inputs: bool = False
+    """For liveness: whether each input that stays possible happens in the end, and not only some input of a process."""
+
     @property
     def loses_messages(self) -> bool:
         """Whether the network may lose messages."""

@@ -82,10 +82,10 @@ def differs_from_raft(bounds: Bounds) -> Property:
     return sometimes(DIFFERS, differs, "step", symmetric=True)
 
 
-def arcs_of(bounds: Bounds, variant: type[Raft], steps: Iterable[tuple[Any, Any]]) -> frozenset[Arc]:
-    """Return the arcs that steps take, given as (node, input). Inputs without an effect in these nodes count too."""
+def arcs_of(bounds: Bounds, variant: type[Raft], steps: Iterable[tuple[int, Any, Any]]) -> frozenset[Arc]:
+    """Return the arcs that steps take, given as (pid, node, input). Inputs without an effect there count too."""
     inputs = defaultdict(list)
-    for node, input in steps:
+    for _, node, input in steps:
         inputs[node].append(input)
     process = RaftProcess(bounds.raft(variant), bounds)
     for node, given in inputs.items():
@@ -140,17 +140,25 @@ def reports_of_rules(arcs: Iterable[Arc], variant: type[Raft]) -> Iterator[tuple
     classes = {each.__name__ for each in variant.__mro__}
     for module, file in source_files(variant).items():
         taken = [(source, target) for name, source, target in arcs if name == module]
-        with new_measurement([file]) as measurement, TemporaryDirectory() as folder:
-            measurement.get_data().add_arcs({file: taken})
-            path = Path(folder) / "coverage.json"
-            measurement.json_report([file], outfile=str(path))
-            (of_file,) = json.loads(path.read_bytes())["files"].values()
-        for name, report in of_file["functions"].items():
+        for name, report in reports_of_functions(file, taken).items():
             owner, _, rule = name.rpartition(".")
             is_replaced = getattr(getattr(variant, rule, None), "__qualname__", name) != name
             is_in_use = report["executed_lines"] or (report["missing_lines"] and not is_replaced)
             if rule and is_in_use and (module in CORE or owner in classes):
                 yield file, rule if module in CORE else name, report
+
+
+def reports_of_functions(file: str, taken: list[tuple[int, int]], *excluded: str) -> dict[str, dict[str, Any]]:
+    """Return coverage.py's report on each function of a file, by its qualified name, if these arcs were taken.
+
+    Lines that match one of the patterns `excluded` do not count.
+    """
+    with new_measurement([file], *excluded) as measurement, TemporaryDirectory() as folder:
+        measurement.get_data().add_arcs({file: taken})
+        path = Path(folder) / "coverage.json"
+        measurement.json_report([file], outfile=str(path))
+        (of_file,) = json.loads(path.read_bytes())["files"].values()
+    return dict(of_file["functions"])
 
 
 def source_files(variant: type[Raft]) -> dict[str, str]:
@@ -165,11 +173,11 @@ def source_files(variant: type[Raft]) -> dict[str, str]:
 
 
 @contextmanager
-def new_measurement(files: Iterable[str]) -> Iterator[coverage.Coverage]:
+def new_measurement(files: Iterable[str], *excluded: str) -> Iterator[coverage.Coverage]:
     patterns = [re.sub(r"[\[\]*]", "?", file) for file in files]
     measurement = coverage.Coverage(data_file=None, config_file=False, branch=True, include=patterns)
     measurement.set_option("run:disable_warnings", ["no-data-collected", "no-ctracer", "no-sysmon"])
-    measurement.set_option("report:exclude_lines", [r"^\s*raise\b"])  # a step that raises is a violation
+    measurement.set_option("report:exclude_lines", [r"^\s*raise\b", *excluded])  # a step that raises is a violation
     try:
         yield measurement
     finally:

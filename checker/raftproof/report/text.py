@@ -17,6 +17,7 @@ EXPLANATIONS = {
     "vacuous": "no property is violated, but a situation that should occur never did",
 }
 
+LIVENESS_OF_ACTIONS = "in the end, assuming weak fairness of each action"
 LIVENESS = "in the end, assuming weak fairness of each process and of the delivery of each message"
 
 MAX_UNUSED_LINES = 10
@@ -73,7 +74,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
     yield from row("executed", f"{steps} of {counted(result.local_states, 'process state')}")
     yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
-    titles = {kind: kind.value for kind in Kind} | {Kind.RECOVERABLE: recoverable, Kind.LIVENESS: LIVENESS}
+    liveness = LIVENESS_OF_ACTIONS if result.fair_inputs else LIVENESS
+    titles = {kind: kind.value for kind in Kind} | {Kind.RECOVERABLE: recoverable, Kind.LIVENESS: liveness}
     yield from _property_lines(result.properties, titles, _status_text)
 
 

@@ -53,7 +53,7 @@ async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float)
 def judge_files(folder: Path, changes: Changes | None = None) -> Iterator[Finding]:
     """Judge the trace of the servers, then the history of the clients, in a folder.
 
-    After an outage, many writes that have timed out take effect at once. The store's `changes` tell the search their order.
+    After an outage, many writes that have timed out take effect at once. The store's `changes` tell their order.
     """
     try:
         trace = judge_trace(folder / TRACE_FILE)

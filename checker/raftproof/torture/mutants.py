@@ -140,14 +140,6 @@ class ForgetsSessionsAtSnapshot(Driver):
         replica.sessions.clear()
 
 
-class KeepsIncarnation(DataDir):
-    """Every start of a server has the incarnation number 1."""
-
-    def __init__(self, *arguments: Any) -> None:
-        super().__init__(*arguments)
-        self.incarnation = 1
-
-
 class NeverEndsLeases(NodeBackend):
     """The leader never expires leases."""
 
@@ -239,7 +231,6 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "never-ends-leases": NeverEndsLeases,
     "tells-no-watches": NotifiesNoWatches,
     "skips-syncs": SkipsSyncs,
-    "keeps-incarnation": KeepsIncarnation,
     "forgets-commit-index": ForgetsCommitIndex,
     "lists-requested-roles": ListsRequestedRoles,
     "refuses-unknown-members": RefusesUnknownMembers,

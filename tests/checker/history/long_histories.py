@@ -43,7 +43,8 @@ class Shape(NamedTuple):
     def _line(self, event: "Event") -> str:
         process, outcome, function, key, value, revision = event
         if self.model == "register":
-            return f"INFO  jepsen.util - {process}\t:{outcome}\t:{function}\t{':timed-out' if outcome == 'info' else edn(value)}"
+            shown = ":timed-out" if outcome == "info" else edn(value)
+            return f"INFO  jepsen.util - {process}\t:{outcome}\t:{function}\t{shown}"
         if self.kind == "keyvalue":
             line = f'{{:process {process}, :type :{outcome}, :f :{function}, :key "{key}", :value {edn(value)}}}'
             return "" if outcome == "info" else line

@@ -9,11 +9,12 @@ from typing import Annotated, Any, NamedTuple
 
 import typer
 
+from raftproof import engine
 from raftproof.budget import Limits, available_cores, default_memory
 from raftproof.cli import options as o
-from raftproof.cli.bounds import has_bounds, parse_bounds, with_bounds
+from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
-from raftproof.cli.output import STDOUT, print_text, write_json
+from raftproof.cli.output import STDOUT, print_report, print_text, write_json
 from raftproof.cli.progress import progress_on_stderr
 from raftproof.conformance.exploration.api import LibraryCheck, property_names
 from raftproof.conformance.exploration.capabilities import capabilities_of_command, fitted_suite, require_capable
@@ -24,6 +25,7 @@ from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, require_writable, write_file
 from raftproof.model import Network, Property, System
+from raftproof.model.files import load_model
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.labels import RaftLabels
@@ -36,6 +38,7 @@ from raftproof.raft.suite_results import SuiteResults, collect_results
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
 from raftproof.report.commands.library import library_report, library_total
+from raftproof.report.commands.models import arcs_in, model_report
 from raftproof.report.commands.results import result_report
 from raftproof.report.commands.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
 from raftproof.tasks import LocalTasks, Tasks, tasks_on
@@ -45,6 +48,8 @@ MAX_WORKERS = 1_000
 MAX_PARTITIONS = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
+
+FOR_MODELS = {"model", "only", "mode", "symmetry", "workers", "json", "save", *asdict(Limits())}
 
 SEARCH = o.OptionGroup("Search")
 
@@ -89,6 +94,10 @@ class CheckOptions:
     json: str | None
     save: Path | None
 
+    def __post_init__(self) -> None:
+        require_writable(self.json)
+        require_folder(self.save, "--save")
+
     def tasks(self) -> AbstractContextManager[Tasks]:
         o.require_range("--workers", self.workers, 1, MAX_WORKERS)
         if self.ray is None:
@@ -108,6 +117,7 @@ class GraphOptions(NamedTuple):
 @with_bounds({"entries": 2, "crashes": 2})
 def check(
     context: typer.Context,
+    model: o.ModelArgument = None,
     candidates: o.CandidatesOption = None,
     cut: Annotated[str | None, CUT] = None,
     rules: o.RulesOption = None,
@@ -143,6 +153,7 @@ def check(
     bounds, and the rules that never ran. Progress and Availability are then checked only with --property.
 
     With --adapter, the same explorations run on another library, in any language, within its adapter's capabilities.
+    With MODEL, a model of your own is explored instead of Raft.
 
     Exit codes:
       0  holds
@@ -155,6 +166,7 @@ def check(
       raftproof check
       raftproof check --rules my_rules:MyRaft
       raftproof check --adapter ./adapter
+      raftproof check examples/peterson.py
       raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
       raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
       raftproof check --servers 2 --network fifo
@@ -176,8 +188,8 @@ def check(
         json=json,
         save=save,
     )
-    require_writable(json)
-    require_folder(save, "--save")
+    if model is not None:
+        return check_model(context, model, options)
     of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray}
     of_one = {"--graph": graph, "--partitions": partitions, "--checkpoint": checkpoint}
     if adapter is not None:
@@ -193,6 +205,28 @@ def check(
         return check_bounds(bounds, options, partitions, checkpoint, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options)
+
+
+def check_model(context: typer.Context, argument: str, options: CheckOptions) -> int:
+    """Explore a model of the user, and print the result; return the exit code."""
+    o.require_range("--workers", options.workers, 1, MAX_WORKERS)
+    refuse_for_model(context, FOR_MODELS)
+    model = load_model(argument)
+    limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
+    with progress_on_stderr("check") as progress:
+        result = engine.check(
+            model.system,
+            select_properties(model.properties, options.only),
+            mode=options.mode,
+            symmetry=options.symmetry,
+            workers=options.workers,
+            progress=progress,
+            trace_arcs=partial(arcs_in, model),
+            **asdict(limits),
+        )
+    report = model_report(model, result, options.save)
+    print_report(report, options.json)
+    return EXIT_CODES[result.verdict]
 
 
 def library_mode(network: Network) -> Mode:
@@ -277,8 +311,7 @@ def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOp
         with progress_on_stderr("check") as progress:
             result = problem_within(bounds, None).check(progress=progress, **asdict(options.limits))
         report = library_report(result, bounds, capabilities, None, library.command, options.save)
-    write_json(report.document, options.json)
-    print_text(report.text, options.json)
+    print_report(report, options.json)
     return EXIT_CODES[result.verdict]
 
 
@@ -308,8 +341,7 @@ def check_bounds(
         with progress_on_stderr("check") as progress:
             result = problem.check((), workers=options.workers, progress=progress, **asdict(options.limits))
     report = result_report(result, bounds, options.variant, options.save)
-    write_json(report.document, options.json)
-    print_text(report.text, options.json)
+    print_report(report, options.json)
     if graph_line:
         print_text(f"\n{graph_line}", options.json)
     return EXIT_CODES[result.verdict]

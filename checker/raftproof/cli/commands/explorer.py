@@ -7,11 +7,12 @@ from typing import Annotated, Any
 import typer
 
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_bounds, with_bounds
+from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.exits import SUCCESS
 from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
+from raftproof.model.files import is_model_file, load_model
 from raftproof.raft import Bounds
 from raftproof.raft.rules import variant_name
 from raftproof.report.commands.explorer import (
@@ -22,15 +23,17 @@ from raftproof.report.commands.explorer import (
     library_page,
     recording_page,
 )
+from raftproof.report.commands.models import narrator_of
 from raftproof.report.web.page import html
 from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.server import serve
+from raftproof.report.web.system_explorer import Explorer
 
 DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
 
 PAGE = o.OptionGroup("Page")
 
-FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge lockstep`, or a trace.")
+FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge lockstep`, a trace, or MODEL.py.")
 ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see docs/guides/check-library.md.")
 AT = PAGE.option("ADDRESS", "Begin at this address of the page (after #), or at this step of a trace.")
 HTML = PAGE.option("FILE", "Write the behaviour as an HTML file, and start no server.", "--html")
@@ -38,6 +41,7 @@ HTML = PAGE.option("FILE", "Write the behaviour as an HTML file, and start no se
 
 @with_bounds(DEFAULT_BOUNDS)
 def explorer(
+    context: typer.Context,
     file: Annotated[Path | None, FILE] = None,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
@@ -61,17 +65,24 @@ def explorer(
       raftproof explorer --servers 5 --terms 4 --mutant commit-old-terms
       raftproof explorer found/count-old-votes-election-safety.json
       raftproof explorer --adapter ./adapter --terms 3
+      raftproof explorer examples/peterson.py
       raftproof explorer cluster.jsonl --html cluster.html
     """
     require_writable(html_file)
     bounds = parse_bounds(bound_options)
     is_live = html_file is None
+    is_model = is_model_file(str(file))
+    if is_model:
+        refuse_for_model(context, {"file", "at", "html_file", "port", "browser"})
     if adapter is not None and (rules or mutant):
         raise UsageError("--rules and --mutant cannot be combined with --adapter")
     if file is not None and (mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
         raise UsageError(f"{file} has its own rules and bounds: leave out these options")
     with ExitStack() as running:
-        if adapter is not None:
+        if is_model:
+            model = load_model(str(file))
+            shown = cluster_page(Explorer(model.system, model.properties, narrator_of(model)), at, is_live)
+        elif adapter is not None:
             shown = library_page(running.enter_context(closing(AdapterProcess(adapter))), file or bounds, at, is_live)
         elif file is None:
             shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules)), at, is_live)

@@ -4,18 +4,24 @@ from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
 
+import typer
+
+from raftproof import engine
 from raftproof.budget import Progress
 from raftproof.cli import options as o
-from raftproof.cli.bounds import parse_bounds, with_bounds
+from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.exits import EXIT_CODES
-from raftproof.cli.output import print_text, write_json
+from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, require_writable, write_file
+from raftproof.model.files import load_model
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
+from raftproof.raft.selection import select_properties
 from raftproof.raft.simulation import SHARES, Recorder, budgets
 from raftproof.raft.walks import RaftWalks
 from raftproof.report.commands.json_text import json_lines
+from raftproof.report.commands.models import model_report
 from raftproof.report.commands.results import result_report
 from raftproof.tasks import tasks_on
 from raftproof.version import __version__
@@ -31,6 +37,8 @@ TRACE = o.OUTPUT.option("FILE", "Write the first walk as a trace for `raftproof 
 
 @with_bounds({"servers": 5, "batch": 2, **dict.fromkeys(SHARES)})
 def simulate(
+    context: typer.Context,
+    model: o.ModelArgument = None,
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
     only: o.PropertyOption = None,
@@ -51,6 +59,8 @@ def simulate(
 
     The bounds limit one walk. Those without a default below are in proportion to --steps.
 
+    With MODEL, the walks go through a model of your own. They cannot decide liveness or deadlock.
+
     Exit codes:
       0  not violated, which proves nothing
       1  violated: the report has a counterexample
@@ -62,20 +72,24 @@ def simulate(
       raftproof simulate --torn-steps --forwarding --max-seconds 60
       raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate --mutant truncate-always --seed 1 --save found
+      raftproof simulate examples/paxos.py:WRONG
     """
+    seed = o.seed_or_random(seed)
+    if walks is None:
+        walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1))
+    require_writable(json, trace)
+    require_folder(save, "--save")
+    if model is not None:
+        refuse_for_model(context, {"model", "only", "seed", "steps", "walks", "max_seconds", "json", "save"})
+        return simulate_model(model, only, json, save, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
     variant = variant_name(mutant, rules)
     variant_class = variant_named(variant)
     given = {name: value for name, value in bound_options.items() if value is not None}
     bounds = parse_bounds({**budgets(steps), **given})
-    seed = o.seed_or_random(seed)
-    if walks is None:
-        walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1))
     simulation = RaftWalks(bounds, variant, only, steps, max_seconds)
     simulation.validate(seed, walks)
     if ray and trace:
         raise UsageError("--trace cannot be combined with --ray")
-    require_writable(json, trace)
-    require_folder(save, "--save")
 
     source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
     recorder = Recorder(bounds, variant_class, source) if trace else None
@@ -86,9 +100,21 @@ def simulate(
             result = simulation.run(seed, walks, progress, recorder)
     if recorder and trace:
         write_file(trace, json_lines(recorder.lines))
-    report = result_report(result, bounds, variant, save)
-    write_json(report.document, json)
-    print_text(report.text, json)
+    print_report(result_report(result, bounds, variant, save), json)
+    return EXIT_CODES[result.verdict]
+
+
+def simulate_model(argument: str, only: list[str] | None, json: str | None, save: Path | None, **walks: Any) -> int:
+    """Walk through a model of the user, and print the result; return the exit code."""
+    model = load_model(argument)
+    properties = select_properties(model.properties, only)
+    undecidable = [each.name for each in properties if each.kind.needs_all_states]
+    if undecidable and not only:  # `simulate` refuses one that the user asks for
+        typer.echo(f"simulate: only `raftproof check` can decide {', '.join(undecidable)}: left out", err=True)
+        properties = [each for each in properties if each.name not in undecidable]
+    with progress_on_stderr("simulate", walk_progress) as progress:
+        result = engine.simulate(model.system, properties, progress=progress, **walks)
+    print_report(model_report(model, result, save), json)
     return EXIT_CODES[result.verdict]
 
 

@@ -151,7 +151,7 @@ class Repetition:
             raise ModelError(
                 f"process {pid} changes its state in place when given {input!r}: return a new state instead"
             )
-        if not self._is_same(first, again):
+        if first != again and not self._is_same(first, again):
             raise ModelError(
                 f"process {pid} is not deterministic. State: {before!r}. Input: {input!r}. First result: "
                 f"{text_of(first)}. Second result: {text_of(again)}. Hint: {REMEDY}"
@@ -177,6 +177,8 @@ class Repetition:
             )
 
     def _in_reverse(self, value: Value) -> Value:
+        if type(value) in ATOMS:
+            return value
         if value not in self._reversed:
             self._reversed[value] = in_reverse(value)
         return self._reversed[value]

@@ -37,23 +37,24 @@ class Usage:
         self, semantics: Semantics, states: Sequence[tuple[int, Value]], steps: Iterable[tuple[Any, ...]]
     ) -> None:
         self._processes = semantics.system.processes
-        self._offered: set[ValueGroup] = set()
-        """The groups of inputs that some state offers."""
         self._sent = set(semantics.initial_messages)
-        self._effective: set[ValueGroup] = set()
-        """The groups of inputs and messages that had an effect."""
-        self._states_after: dict[int, dict[Value, set[Value]]] = defaultdict(lambda: defaultdict(set))
-        """For each process and state: the state itself and its successors by explored deliveries."""
-        for pid, state in states:
-            self._offered.update(self._group_of(pid, input) for input in semantics.inputs(pid, state))
-            self._states_after[pid][state].add(state)
+        self._states = states
+        self._delivered: dict[tuple[int, Value], set[Value]] = defaultdict(set)
+        """By (pid, state): its successors by explored deliveries."""
+        effective = set()
         for pid, before, input in steps:
             step = None if input is START else semantics.step(pid, before, input)
             if isinstance(step, Step) and has_effect(before, step):
-                self._effective.add(self._group_of(pid, input))
-                self._sent.update(semantics.envelopes(pid, step.sends))
+                effective.add((pid, input))
+                if step.sends:
+                    self._sent.update(semantics.envelopes(pid, step.sends))
                 if isinstance(input, Deliver):
-                    self._states_after[pid][before].add(step.state)
+                    self._delivered[pid, before].add(step.state)
+        offers = {(pid, semantics.inputs(pid, state)) for pid, state in states}
+        self._offered = {self._group_of(pid, input) for pid, inputs in offers for input in inputs}
+        """The groups of inputs that some state offers."""
+        self._effective = {self._group_of(pid, input) for pid, input in effective}
+        """The groups of inputs and messages that had an effect."""
 
     def unused(self, skips_deliveries: bool) -> tuple[Unused, ...]:
         """Return the groups without any effect.
@@ -74,8 +75,9 @@ class Usage:
     def _may_be_skipped(self, envelope: Envelope) -> bool:
         """Return whether a message has an effect that covering mode may have left to another message."""
         to, sender, message = envelope
-        for before, known in self._states_after[to].items():
+        for before in (state for pid, state in self._states if pid == to):
             step = execute_step(self._processes[to], before, Deliver(sender, message))
+            known = {before, *self._delivered.get((to, before), ())}
             if isinstance(step, Step) and has_effect(before, step) and step.state in known:
                 return True
         return False

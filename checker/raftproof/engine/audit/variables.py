@@ -8,6 +8,7 @@ from collections import deque
 from collections.abc import Iterator
 from contextlib import suppress
 from copy import copy
+from functools import partial
 from types import CellType, FunctionType, ModuleType
 from typing import Any, NamedTuple
 
@@ -95,6 +96,8 @@ def namespaces_of(value: Any, seen: set[int], depth: int) -> Iterator[Namespace]
     if not depth or value is object or id(value) in seen or isinstance(value, ModuleType | int | str | None):
         return
     seen.add(id(value))
+    if isinstance(value, partial):
+        yield from namespaces_of(value.func, seen, depth)
     if is_standard(value if isinstance(value, FunctionType | type) else type(value)):
         return  # resetting a logger or a lock could break it
     if isinstance(value, FunctionType):

@@ -83,6 +83,11 @@ class View:
         """Return the view of an item, as the predicate gets it."""
         return self._value_of(item) if self._view is None else self._views.values[self._view_numbers.array[item]]
 
+    def values(self, items: Array) -> Iterator[Any]:
+        """Return the views of many items, most of which are the same."""
+        numbers = items.tolist()
+        return map({item: self.value(item) for item in set(numbers)}.__getitem__, numbers)
+
     def number(self, item: int) -> int:
         """Return a number that is equal for items with identical views."""
         return item if self._view is None else int(self._view_numbers.array[item])
@@ -102,12 +107,16 @@ class PropertyEvaluator:
         self._permutations = range(len(tables.symmetry.permutations))
         self._evaluated: set[bytes] = set()  # the signatures of arguments
         self._results: dict[tuple[int, ...], bool] = {}  # the numbers of an argument's views -> result
+        has_views = checked.view is not None or checked.ghost_view is not None
+        self._reads_whole_rows = checked.over == "cluster" and not has_views and len(self._permutations) == 1
 
     def find_row(self, wanted: bool, rows: Array) -> int | None:
         """Return the position of a combination for which the predicate is `wanted`, if any.
 
         Arguments that an earlier call has evaluated are skipped.
         """
+        if self._reads_whole_rows:
+            return self._find_whole_row(wanted, rows)
         self.states.catch_up()
         self.ghosts.catch_up()
         for arguments in self._arguments(rows):
@@ -118,6 +127,14 @@ class PropertyEvaluator:
                     self._evaluated.add(key)
                     if self.is_ever(wanted, arguments[position].tolist()):
                         return int(position)
+        return None
+
+    def _find_whole_row(self, wanted: bool, rows: Array) -> int | None:
+        """Do the same without filters: each combination is another argument, so they would only cost time."""
+        states = zip(*(self.states.values(column) for column in rows.T[:-1]), strict=True)
+        for position, result in enumerate(map(self.property.says, states, self.ghosts.values(rows[:, -1]))):
+            if result is wanted:
+                return position
         return None
 
     def is_ever(self, wanted: bool, argument: Sequence[int]) -> bool:

@@ -159,11 +159,11 @@ class Model:
         return calls
 
     def simplified(self, calls: Sequence[ClientCall]) -> Sequence[ClientCall]:
-        """Return operations that are linearizable exactly if these are, but easier to search. They keep their numbers."""
+        """Return operations with the same numbers that are linearizable exactly if these are, but easier to search."""
         return self.without_unseen_writes(calls)
 
     def is_plainly_stale(self, call: ClientCall, calls: Sequence[ClientCall]) -> bool:
-        """Return whether an operation of a part sees a value that was certainly overwritten before, or never written."""
+        """Return whether an operation sees a value that was certainly overwritten before, or never written."""
         return False
 
     def unique_values(self, calls: Sequence[ClientCall]) -> UniqueValues | None:

@@ -16,6 +16,7 @@ from raftproof.report import itf_document, result_document, result_text
 from raftproof.report.commands.json_text import json_text
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.coverage import coverage_document, coverage_lines, unchecked_rules
+from raftproof.report.narration.records import Narration
 from raftproof.report.steps_text import counterexample_text, mermaid
 from raftproof.report.svg import svg
 from raftproof.report.web.page import Page, html
@@ -80,12 +81,20 @@ def recorded_and_saved(
     document = recorded(found, bounds, variant, __version__)
     if folder is None:
         return SavedCounterexample(document, None)
-    name = re.sub(r"[^a-z0-9]+", "-", f"{variant or ''} {found.violated}".lower()).strip("-")
-    narration = narrated(found, bounds, variant)
-    path = folder / f"{name}.json"
+    stem = folder / file_stem(f"{variant or ''} {found.violated}")
+    path = Path(f"{stem}.json")
     write_file(path, json_text(document))
-    write_file(folder / f"{name}.html", html(Page(narration)))
-    write_file(folder / f"{name}.svg", svg(narration))
-    write_file(folder / f"{name}.itf.json", json_text(itf_document(found, narration)))
-    write_file(folder / f"{name}.mmd", mermaid(found, narration))
+    save_pictures(found, narrated(found, bounds, variant), stem)
     return SavedCounterexample(document, path)
+
+
+def file_stem(title: str) -> str:
+    return re.sub(r"[^a-z0-9]+", "-", title.lower()).strip("-") or "counterexample"
+
+
+def save_pictures(found: Counterexample, narration: Narration, stem: Path) -> None:
+    """Write a counterexample as STEM.html, .svg, .itf.json and .mmd."""
+    write_file(Path(f"{stem}.html"), html(Page(narration)))
+    write_file(Path(f"{stem}.svg"), svg(narration))
+    write_file(Path(f"{stem}.itf.json"), json_text(itf_document(found, narration)))
+    write_file(Path(f"{stem}.mmd"), mermaid(found, narration))

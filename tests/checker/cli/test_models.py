@@ -1,0 +1,88 @@
+"""`check`, `simulate` and `explorer` on a model in a file."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from raftproof.cli.main import main
+from tests.conftest import ROOT
+
+PETERSON = str(ROOT / "examples/peterson.py")
+
+CLOCK = """\
+from raftproof import always, shared_variables
+
+def tick(hour):
+    if hour == 13:
+        return 1
+    if hour == 11:
+        return None
+    return hour + 1
+
+SYSTEM = shared_variables(0, {"tick": tick})
+PROPERTIES = [always("On the dial", lambda hour: hour < 12)]
+"""
+
+
+def test_petersons_lock_holds_under_the_named_fairness(capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["check", PETERSON]) == 0
+    shown = capsys.readouterr().out
+    assert "weak fairness of each action" in shown
+    assert "never these lines" not in shown
+
+
+@pytest.mark.parametrize("command", [["check"], ["simulate", "--seed", "1"]])
+def test_a_violation_is_saved(command: list[str], tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main([*command, f"{PETERSON}:WRONG", "--save", str(tmp_path), "--json", "-"]) == 1
+    assert json.loads(capsys.readouterr().out)["verdict"] == "violated"
+    assert "enter(0)" in (tmp_path / "peterson-mutual-exclusion.html").read_text(encoding="utf-8")
+
+
+def test_lines_that_never_ran_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "queue.py").write_text(CLOCK, encoding="utf-8")
+    assert main(["check", str(tmp_path / "queue.py")]) == 0
+    assert "3 of 4 statements ran; never these lines of queue.py: 5\n" in capsys.readouterr().out
+
+
+def test_a_limit_is_no_pass() -> None:
+    assert main(["check", PETERSON, "--max-states", "3"]) == 3
+
+
+def test_a_model_with_messages() -> None:
+    assert main(["check", f"{ROOT}/examples/lease_lock.py:WRONG"]) == 1
+
+
+def test_the_explorer_shows_a_model(tmp_path: Path) -> None:
+    assert main(["explorer", PETERSON, "--html", str(tmp_path / "page.html")]) == 0
+    assert "wants" in (tmp_path / "page.html").read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize("command", ["check", "simulate", "explorer"])
+@pytest.mark.parametrize(
+    ("source", "arguments", "error"),
+    [
+        ("", ["other.py"], "cannot read other.py: there is no such file"),
+        ("def (", ["model.py"], "model.py, line 1: SyntaxError"),
+        ("\n1 / 0", ["model.py"], "model.py, line 2: ZeroDivisionError"),
+        ("raise SystemExit(0)", ["model.py"], "model.py, line 1: SystemExit"),
+        ("", ["model.py"], "model.py: expected SYSTEM = System"),
+        (CLOCK, ["model.py:SYSTEN"], "did you mean 'SYSTEM'?"),
+        (CLOCK + "PROPERTIES = [1]", ["model.py"], "expected a list of properties"),
+        (CLOCK, ["model.py", "--servers", "3"], "--servers cannot be combined with a model file"),
+    ],
+)
+def test_bad_input_gets_one_line(
+    command: str,
+    source: str,
+    arguments: list[str],
+    error: str,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    monkeypatch.chdir(tmp_path)
+    Path("model.py").write_text(source, encoding="utf-8")
+    assert main([command, *arguments]) == 2
+    (line,) = capsys.readouterr().err.splitlines()
+    assert error in line

@@ -1,0 +1,111 @@
+"""The search of one state machine has the results of the reference, and the same guards."""
+
+import random
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from raftproof import (
+    Deliver,
+    ModelError,
+    Send,
+    Step,
+    System,
+    always,
+    always_step,
+    check,
+    eventually,
+    no_deadlock,
+    shared_variables,
+    sometimes,
+)
+
+STATES = st.integers(0, 6)
+ANYTHING = [always("Anything", lambda state: True)]
+CALLS: list[int] = []
+
+
+def follow(edges: dict[int, int], state: int) -> int | None:
+    assert edges.get(state) != 6
+    return edges.get(state)
+
+
+@given(
+    graph=st.dictionaries(st.sampled_from("abc"), st.dictionaries(STATES, STATES)),
+    bad=STATES,
+    kinds=st.sets(st.integers(0, 4)),
+    limits=st.fixed_dictionaries({}, optional={"max_states": st.integers(1, 5), "max_depth": st.integers(1, 4)}),
+)
+def test_the_result_is_that_of_the_reference(
+    graph: dict[str, dict[int, int]], bad: int, kinds: set[int], limits: dict[str, Any]
+) -> None:
+    system = shared_variables(0, {name: partial(follow, edges) for name, edges in graph.items()})
+    choices = [
+        always("State", lambda state: state != bad),
+        always_step("Step", lambda before, input, step: (input, step.state) != ("a", bad)),
+        sometimes("Witness", lambda state: state == 2),
+        eventually("Goal", lambda state: state == 3),
+        no_deadlock(),
+    ]
+    properties = [choices[kind] for kind in sorted(kinds)]
+    direct = check(system, properties, **limits)
+    reference = check(system, properties, mode="reference", **limits)
+    assert replace(direct, mode="reference", seconds=reference.seconds, peak_memory=reference.peak_memory) == reference
+
+
+class Echo:
+    def initial(self, pid: int) -> str:
+        return "new"
+
+    def inputs(self, state: str) -> list[str]:
+        return ["call"] if state == "new" else []
+
+    def step(self, state: str, input: Any) -> Step:
+        return Step("answered") if isinstance(input, Deliver) else Step("waiting", (Send(0, "hello"),))
+
+
+def test_messages_of_a_process_to_itself_are_delivered() -> None:
+    assert check(System([Echo()]), [always("Silent", lambda state: state != "answered")]).verdict == "violated"
+
+
+def only_the_first_time(limit: int, state: int) -> int | None:
+    CALLS.append(state)
+    return limit if state == 0 and len(CALLS) == 1 else None
+
+
+@pytest.mark.parametrize(
+    ("actions", "error"),
+    [
+        ({"toss": lambda state: random.randrange(3)}, "not deterministic"),
+        ({"once": partial(only_the_first_time, 1)}, "not deterministic"),
+        ({"int": lambda state: (1,), "bool": lambda state: (True,)}, "equal, but of different types"),
+        ({"list": lambda state: [state]}, "not hashable"),
+        ({"no function": 1}, "expected a name, and a function"),
+    ],
+)
+def test_invalid_models_are_refused(actions: dict[str, Any], error: str) -> None:
+    CALLS.clear()
+    with pytest.raises(ModelError, match=error):
+        check(shared_variables(0, actions), ANYTHING)
+
+
+def test_a_guard_is_not_taken_for_a_state() -> None:
+    found = check(shared_variables(5, {"down": lambda count: count > 4 and count - 1}), ANYTHING).counterexample
+    assert found
+    assert "expected the next state, or None" in str(found.error)
+
+
+def test_an_action_that_is_never_enabled_is_listed() -> None:
+    result = check(shared_variables(0, {"up": lambda count: min(count + 1, 2), "never": lambda count: None}), ANYTHING)
+    assert [each.name for each in result.unused or ()] == ["'never'"]
+
+
+def test_each_action_is_fair() -> None:
+    system = shared_variables((0, "new"), {"spin": lambda s: (1 - s[0], s[1]), "finish": lambda s: (s[0], "done")})
+    ends = [eventually("Ends", lambda state: state[1] == "done")]
+    assert check(system, ends).verdict == "holds"
+    assert check(replace(system, fair_inputs=False), ends).verdict == "violated"
