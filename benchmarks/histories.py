@@ -20,8 +20,9 @@ from statistics import median
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from adapters.toolchains import go_program
 from tests.checker.history.long_histories import Shape
+
+from adapters.toolchains import go_program
 
 MODULE = Path(__file__).parent / "porcupine"
 

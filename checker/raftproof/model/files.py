@@ -2,11 +2,13 @@
 
 import sys
 import traceback
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
-from raftproof.errors import FormatError, UsageError, unknown_name
+from raftproof.errors import FormatError, RaftproofError, UsageError, unknown_name
 from raftproof.model.properties import Property
 from raftproof.model.system import System
 
@@ -64,7 +66,26 @@ def _executed(path: Path) -> ModuleType:
     except SyntaxError as error:
         raise FormatError(error.filename or str(path), error.lineno or 0, f"SyntaxError: {error.msg}") from error
     except (Exception, SystemExit) as error:
-        frames = traceback.walk_tb(error.__traceback__)
-        lines = [line for frame, line in frames if frame.f_code.co_filename == str(resolved)]
-        raise FormatError(str(path), lines[-1] if lines else 0, f"{type(error).__name__}: {error}") from error
+        raise _located(error, path) from error
     return module
+
+
+@contextmanager
+def blaming(model: ModelFile) -> Iterator[None]:
+    """Raise FormatError for an exception from the model's file, such as one in `inputs`: it is no bug of ours."""
+    try:
+        yield
+    except RaftproofError:
+        raise
+    except Exception as error:
+        located = _located(error, model.path)
+        if not located.line:
+            raise
+        raise located from error
+
+
+def _located(error: BaseException, path: Path) -> FormatError:
+    """Return an exception with its last line in a file; line 0 if it has none there."""
+    frames = traceback.walk_tb(error.__traceback__)
+    lines = [line for frame, line in frames if frame.f_code.co_filename == str(path.resolve())]
+    return FormatError(str(path), lines[-1] if lines else 0, f"{type(error).__name__}: {error}")

@@ -24,6 +24,16 @@ SYSTEM = shared_variables(0, {"tick": tick})
 PROPERTIES = [always("On the dial", lambda hour: hour < 12)]
 """
 
+FAILING_START = """\
+from raftproof import System
+
+class Broken:
+    initial = inputs = step = lambda *_: {}["key"]
+
+SYSTEM = System([Broken()])
+PROPERTIES = []
+"""
+
 
 def test_petersons_lock_holds_under_the_named_fairness(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["check", PETERSON]) == 0
@@ -66,6 +76,7 @@ def test_the_explorer_shows_a_model(tmp_path: Path) -> None:
         ("def (", ["model.py"], "model.py, line 1: SyntaxError"),
         ("\n1 / 0", ["model.py"], "model.py, line 2: ZeroDivisionError"),
         ("raise SystemExit(0)", ["model.py"], "model.py, line 1: SystemExit"),
+        (FAILING_START, ["model.py"], "model.py, line 4: KeyError: 'key'"),
         ("", ["model.py"], "model.py: expected SYSTEM = System"),
         (CLOCK, ["model.py:SYSTEN"], "did you mean 'SYSTEM'?"),
         (CLOCK + "PROPERTIES = [1]", ["model.py"], "expected a list of properties"),

@@ -25,7 +25,7 @@ from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, require_writable, write_file
 from raftproof.model import Network, Property, System
-from raftproof.model.files import load_model
+from raftproof.model.files import blaming, load_model
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.labels import RaftLabels
@@ -213,7 +213,7 @@ def check_model(context: typer.Context, argument: str, options: CheckOptions) ->
     refuse_for_model(context, FOR_MODELS)
     model = load_model(argument)
     limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
-    with progress_on_stderr("check") as progress:
+    with blaming(model), progress_on_stderr("check") as progress:
         result = engine.check(
             model.system,
             select_properties(model.properties, options.only),

@@ -12,7 +12,7 @@ from raftproof.cli.exits import SUCCESS
 from raftproof.conformance.lockstep.adapter import AdapterProcess
 from raftproof.errors import UsageError
 from raftproof.files import require_writable, write_file
-from raftproof.model.files import is_model_file, load_model
+from raftproof.model.files import blaming, is_model_file, load_model
 from raftproof.raft import Bounds
 from raftproof.raft.rules import variant_name
 from raftproof.report.commands.explorer import (
@@ -81,6 +81,7 @@ def explorer(
     with ExitStack() as running:
         if is_model:
             model = load_model(str(file))
+            running.enter_context(blaming(model))
             shown = cluster_page(Explorer(model.system, model.properties, narrator_of(model)), at, is_live)
         elif adapter is not None:
             shown = library_page(running.enter_context(closing(AdapterProcess(adapter))), file or bounds, at, is_live)

@@ -15,7 +15,7 @@ from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
 from raftproof.errors import UsageError
 from raftproof.files import require_folder, require_writable, write_file
-from raftproof.model.files import load_model
+from raftproof.model.files import blaming, load_model
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftproof.raft.selection import select_properties
 from raftproof.raft.simulation import SHARES, Recorder, budgets
@@ -112,7 +112,7 @@ def simulate_model(argument: str, only: list[str] | None, json: str | None, save
     if undecidable and not only:  # `simulate` refuses one that the user asks for
         typer.echo(f"simulate: only `raftproof check` can decide {', '.join(undecidable)}: left out", err=True)
         properties = [each for each in properties if each.name not in undecidable]
-    with progress_on_stderr("simulate", walk_progress) as progress:
+    with blaming(model), progress_on_stderr("simulate", walk_progress) as progress:
         result = engine.simulate(model.system, properties, progress=progress, **walks)
     print_report(model_report(model, result, save), json)
     return EXIT_CODES[result.verdict]
