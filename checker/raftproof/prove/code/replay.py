@@ -46,7 +46,8 @@ class Size(NamedTuple):
         return [self.base + offset for offset in range(self.entries + 2)]
 
 
-SIZES = (Size(3, 3), Size(5, 3), Size(2, 7), Size(3, 3, is_far=True), Size(11, 1))
+SIZES = (Size(3, 3), Size(5, 3), Size(2, 7), Size(3, 3, is_far=True), Size(11, 1), Size(2, 2), Size(3, 1))
+"""Are tried in this order. The last two are for paths on which the solver reaches its limit with the others."""
 MAX_READS = 2
 MAX_LINES = 1_000_000
 """A replay that executes more lines is stopped."""
@@ -160,6 +161,7 @@ def search_for(seen: SymbolicStep, size: Size) -> Search:
         seen.before.role is not core.Role.LEADER or length(seen.before.match_index) == size.ids,
         length(seen.before.confirmed_reads) <= MAX_READS,
         length(seen.before.pending_reads) <= MAX_READS,
+        request.cls is not core.HeartbeatTimeout or length(request.snapshots_under_way) <= size.ids,
         base >= 0,
         seen.before.log.snapshot.last_included_index >= base,
         spec.last <= base + size.entries,
