@@ -9,11 +9,14 @@ from collections.abc import Callable, Hashable, Iterator, Sequence
 from dataclasses import dataclass
 
 from raftproof.budget import Budget
-from raftproof.history.events import UNKNOWN, ClientCall, cut
+from raftproof.history.events import UNKNOWN, ClientCall, cut, forgotten
 from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.history.models.base import Model, SingleValueModel
 from raftproof.history.parts import HistoryPart
 from raftproof.history.values import distinct
+
+MAX_TRIAL_STEPS = 1 << 15
+"""Limit for the search of one set of outcomes."""
 
 
 class LimitedSearcher:
@@ -80,6 +83,8 @@ def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSe
     history that ends early has fewer results, so it must be searched again.
     """
     assert whole.blocked is not None
+    if not whole.is_searched:  # unique values have shown the event itself
+        return Explanation(part, whole.blocked.end, whole.blocked, whole, is_first=True)
     ends = sorted(call.end for call in part.calls if call.completed is not None and call.end >= whole.blocked.end)
     low = 0
     high = len(ends) - 1  # the history up to ends[high] is not linearizable
@@ -102,22 +107,28 @@ def first_impossible(part: HistoryPart, whole: SearchResult, searcher: LimitedSe
 
 
 def initial_value_advice(
-    rejected: HistoryPart,
+    rejected: Explanation,
     parts: Sequence[HistoryPart],
     model: Model,
     text: Callable[[Hashable], str],
     budget: Budget,
-    max_configurations: int | None,
+    max_configurations: int,
 ) -> str:
-    """Suggest an initial value that makes a rejected part linearizable; "" if there is none.
+    """Suggest an initial value that makes a rejected part linearizable; "" if none is found.
 
     An initial value applies to all keys, so the other parts are searched with it as well. `text` writes a value in the
     history's format.
     """
     for_one_part = ""
-    for value in initial_values(rejected.calls, model):
+    calls = rejected.part.calls
+    # Most contradictions have nothing to do with the initial value, and their few outcomes show that at once.
+    needed = {call.number for call in rejected.needed}
+    contradiction = [call if call.number in needed else forgotten(call) for call in cut(calls, rejected.position)]
+    for value in initial_values(calls, model):
         steps = ModelSteps(model.with_initial_value(value))
-        if not search(rejected.calls, steps, budget, max_configurations).linearizable:
+        if search(contradiction, steps, budget, MAX_TRIAL_STEPS).linearizable is False:
+            continue
+        if not search(calls, steps, budget, max_configurations).linearizable:
             continue
         results = search_all([part.calls for part in parts], steps, budget, max_configurations)
         if all(found.linearizable for found in results):

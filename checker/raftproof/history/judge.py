@@ -236,7 +236,8 @@ class HistoryJudge:
         first = min(impossible, key=lambda explanation: explanation.position)
         if shrink:
             first = explain(first, model, LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS))
-        advice = initial_value_advice(first.part, parts, model, self.value_text, self.budget, self.max_configurations)
+        limit = min(self.max_configurations or MAX_EXPLANATION_STEPS, MAX_EXPLANATION_STEPS)
+        advice = initial_value_advice(first, parts, model, self.value_text, self.budget, limit)
         return replace(
             judgement,
             parts=judged,

@@ -16,12 +16,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 
 from raftproof.history.events import UNKNOWN, ClientCall, cut, forgotten
-from raftproof.history.explanation import Explanation, LimitedSearcher
+from raftproof.history.explanation import MAX_TRIAL_STEPS, Explanation, LimitedSearcher
 from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.base import Model
-
-MAX_TRIAL_STEPS = 1 << 15
-"""Limit for the search of one set of outcomes."""
 
 REQUESTS_PER_STEP = 32
 """A configuration tries each request of unknown outcome, so it counts as a step for every so many of them."""

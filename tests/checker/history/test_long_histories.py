@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof.history import ClientCall, Operation, Register, judge_history, linearizability
+from raftproof.history import ClientCall, Operation, Register, explanation, judge_history, linearizability
 from raftproof.history.events import cut
 from raftproof.history.models.etcd import Etcd
 from raftproof.history.models.workloads import Queue
@@ -49,6 +49,20 @@ def test_a_late_fault_is_found(kind: str, tmp_path: Path) -> None:
     judgement = judge_history(tmp_path / "history", model=shape.model, max_configurations=60_000, shrink=False)
     assert judgement.impossible is not None
     assert judgement.impossible.completion_line > 3_500
+
+
+def test_a_useless_initial_value_costs_no_search(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """With a written value as the initial one, values are no longer unique, and a whole search would be needed."""
+    (tmp_path / "history").write_text(Shape("unique", 1_000, clients=20, timeouts=0.02, fault=0.9).text())
+    limits = []
+
+    def search(calls: Any, steps: Any, budget: Any, limit: int) -> linearizability.SearchResult:
+        limits.append(limit)
+        return linearizability.search(calls, steps, budget, limit)
+
+    monkeypatch.setattr(explanation, "search", search)
+    assert judge_history(tmp_path / "history").verdict == "reject"
+    assert max(limits) <= explanation.MAX_TRIAL_STEPS
 
 
 def with_fresh_values(world: World, ask: Callable[[Random, int], Operation]) -> World:

@@ -41,7 +41,7 @@ def test_a_restored_store_equals_that_of_etcd(seed: int, tmp_path: Path) -> None
         "restore", backup, "--data-dir", new / "data", "--name", "s", "--initial-cluster", "s=http://localhost:2380"
     )
     backup.write_bytes(saved(store))
-    ours = restored(backup, ServerOptions(data_dir=str(tmp_path / "ours"))).store
+    ours = restored(backup, ServerOptions(data_dir=str(tmp_path / "ours"))).machine.store
     with running_etcd(new) as etcd:
         assert leases_of(ours) == {id: etcd.lease(id) for id in etcd.leases()}
         assert_equal_events(ours, etcd)
