@@ -4,7 +4,6 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Collection, Mapping
 from contextlib import AsyncExitStack, closing, suppress
-from pathlib import Path
 from typing import Any, Generic, NamedTuple, Self, TypeVar
 
 from msgspec.structs import replace
@@ -132,9 +131,9 @@ class Node(Generic[Machine]):
             DiskError: The data folder is unusable.
             StateMachineError: The machine has failed on the snapshot or the commands in the data folder.
         """
-        configuration = bootstrap.configuration_for(name, peers, Path(data_dir), listen, tls, token, join)._replace(
-            timing=bootstrap.valid(timing or Timing()),
-            limits=bootstrap.valid(limits or Limits()),
+        configuration = bootstrap.configuration_for(name, peers, data_dir, listen, tls, token, join)._replace(
+            timing=bootstrap.valid(timing or Timing(), Timing),
+            limits=bootstrap.valid(limits or Limits(), Limits),
             force_new_cluster=force_new_cluster,
         )
         return await cls.open(machine, configuration, Parts())
@@ -212,6 +211,19 @@ class Node(Generic[Machine]):
                     logger.info("this server has caught up, and is a voter now")
             await asyncio.sleep(self.driver.timing.heartbeat_interval)
 
+    async def wait_joined(self) -> None:
+        """Wait until a new node has caught up, and votes; or, if it was added as a `learner`, can be promoted.
+
+        It has no timeout. Raises RequestRefusedError if the node stops.
+        """
+        me = self.configuration.me
+        while self.is_learner:
+            self.driver.require_running()
+            published = self.driver.replica.members.get(me.number)
+            if published and published.name and published.is_learner:
+                return
+            await self.driver.wait_for_change()
+
     async def stop(self, transfer: bool = True) -> None:
         """Stop, and release the port and the data folder. Raises like `wait_stopped`.
 
@@ -254,6 +266,7 @@ class Node(Generic[Machine]):
         So the read is linearizable. Do not change the machine, and do not keep it: a snapshot replaces the object.
         """
         await self.driver.confirm_read()
+        self.driver.require_running()  # a later command may have left the machine half changed
         return self.machine
 
     @property
@@ -263,7 +276,10 @@ class Node(Generic[Machine]):
 
     async def wait_for_change(self) -> None:
         """Wait until this node applies an entry, learns of a change of the leader, or stops."""
-        await self.driver.wait_for_change()
+        if self.driver.is_stopping:
+            await asyncio.sleep(self.driver.timing.heartbeat_interval)  # a caller's loop must not hold the event loop
+        else:
+            await self.driver.wait_for_change()
 
     def status(self) -> NodeStatus:
         """Return figures for logs and metrics."""
@@ -285,6 +301,8 @@ class Node(Generic[Machine]):
     def leadership(self) -> Leadership:
         """The leader as this node knows it. That is no lock: another one may have been elected just now."""
         state = self.driver.state
+        if self.driver.is_stopping:
+            return Leadership(state.current_term, None, False)
         leader = None if state.leader_id is None else self.driver.roster.members.get(state.leader_id)
         return Leadership(state.current_term, leader, self.driver.is_leader)
 
@@ -385,6 +403,8 @@ class Node(Generic[Machine]):
         """
         if isinstance(add, str) or isinstance(remove, str):
             raise TypeError("expected lists of members, such as add=['d']")
+        add = list(add)
+        remove = list(remove)
         if not (add or remove):
             return
         reads_s = await asyncio.gather(*map(self._changes.measure_read, add))

@@ -1,9 +1,12 @@
 """The ways in which a server becomes a member at its start: it founds a cluster, joins one, or survives one."""
 
 import asyncio
+import inspect
+import os
 from collections.abc import Mapping
-from contextlib import closing
+from contextlib import closing, suppress
 from pathlib import Path
+from types import UnionType
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -33,7 +36,7 @@ JOIN_ATTEMPTS = 3
 def configuration_for(
     name: str,
     peers: Mapping[str, str],
-    data_dir: Path,
+    data_dir: str | os.PathLike[str],
     listen: str | None = None,
     tls: TlsFiles | None = None,
     token: str = "",
@@ -45,6 +48,10 @@ def configuration_for(
         raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
     if name not in peers:
         raise ConfigurationError(f"invalid name {name!r}: expected one of the peers, {', '.join(peers)}")
+    require_type("data_dir", data_dir, str | os.PathLike, "a path")
+    require_type("token", token, str, "a string")
+    require_type("tls", tls, TlsFiles | None, "TlsFiles(cert, key, trusted_ca)")
+    data_dir = Path(data_dir)
     urls = {each: [parse_url(f"URL of {each}", url)] for each, url in peers.items()}
     listen_url = parse_url("listen", listen or peers[name])
     scheme = "https" if tls else "http"
@@ -64,8 +71,14 @@ def configuration_for(
     return NodeConfiguration(members, joins and not recorded, data_dir, (listen_url,), tls=tls)
 
 
-def valid(numbers: Numbers) -> Numbers:
+def require_type(name: str, value: object, kind: type | UnionType, expected: str) -> None:
+    if not isinstance(value, kind):
+        raise ConfigurationError(f"invalid {name} {value!r}: expected {expected}")
+
+
+def valid(numbers: Numbers, kind: type[Numbers]) -> Numbers:
     """Return times or limits. Raises ConfigurationError unless a node can work with them."""
+    require_type(kind.__name__.lower(), numbers, kind, f"{kind.__name__}(...)")
     for name, number in numbers._asdict().items():
         if not (isinstance(number, float | int if isinstance(numbers, Timing) else int) and number > 0):
             raise ConfigurationError(f"invalid {name} {number!r}: expected a number above 0")
@@ -82,6 +95,11 @@ async def identity(
     """Return the identity with which a server opens its data folder, and whether that is a new one."""
     if not callable(new_machine):
         raise ConfigurationError(f"invalid machine {new_machine!r}: expected its class, not an instance")
+    try:
+        with suppress(ValueError):  # a built-in class has no signature
+            inspect.signature(new_machine).bind()
+    except TypeError as error:
+        raise ConfigurationError(f"invalid machine: {error}: expected a class or function without arguments") from None
     Replica(new_machine)  # a wrong machine must not found or join a cluster
     members = configuration.members
     if is_new_folder(configuration.data_dir, system):

@@ -65,12 +65,11 @@ class MemberChanges:
 
 
 def valid_urls(*urls: str) -> tuple[str, ...]:
-    """Return the peer URLs of a member. Raises RequestRefusedError unless they are valid."""
+    """Return the peer URLs of a member, each in its one spelling. Raises RequestRefusedError unless they are valid."""
     try:
-        for url in urls:
-            parse_url("URL", url)
+        valid = tuple(str(parse_url("URL", url)) for url in urls)
     except ConfigurationError as error:
         raise RequestRefusedError(Reason.INVALID_URLS, str(error)) from None
     if not urls:
         raise RequestRefusedError(Reason.INVALID_URLS, "expected at least one")
-    return urls
+    return valid

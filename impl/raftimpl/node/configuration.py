@@ -72,7 +72,7 @@ class NodeConfiguration(NamedTuple):
 def parse_url(option: str, text: str) -> Url:
     """Return a URL. Raises ConfigurationError, with the name of the option."""
     try:
-        parts = urlsplit(text.strip())
+        parts = urlsplit(str(text).strip())
         port = parts.port
     except ValueError as error:
         raise ConfigurationError(f"invalid {option} {text!r}: {error}") from error

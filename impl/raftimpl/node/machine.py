@@ -2,7 +2,9 @@
 
 import inspect
 import reprlib
+from collections import Counter
 from collections.abc import Iterable, Iterator
+from copy import deepcopy
 from typing import Any, Protocol, get_type_hints, runtime_checkable
 
 import msgspec
@@ -13,6 +15,13 @@ from raftimpl.steps import Steps
 
 MAX_COMMAND_BYTES = 12 << 20
 """With the rest of its batch, such a command fits into one message."""
+
+SPARE_NESTING = b"\x91" * 400
+"""The beginning of 400 nested arrays. How deep a decoder can go depends on its caller's stack, and no node may fail on
+a command that another has accepted. So a command must still be readable inside of these."""
+
+MAX_PLAINLY_FLAT_BYTES = 64
+"""Each level of nesting takes a byte, so shorter commands need no such check."""
 
 
 class StateMachine(Protocol):
@@ -36,7 +45,7 @@ class StateMachine(Protocol):
         The annotation of `command` is the type of all commands: anything that msgspec can decode, such as a dataclass
         or a union of tagged Structs. The new state and the result must depend on the state and the command alone: not
         on clocks, random numbers, files, or the order of a set. An exception stops the node; to refuse a command,
-        return a value that says so.
+        return a value that says so. The client gets a deep copy of the result.
         """
 
     def snapshot(self) -> bytes:
@@ -88,7 +97,11 @@ class InOneStep:
 
     def apply_in_steps(self, command: Any, is_awaited: bool) -> Steps[Any]:
         yield
-        return self._machine.apply(command)
+        result = self._machine.apply(command)
+        try:
+            return deepcopy(result) if is_awaited else result  # it may be a part of the state, which changes
+        except Exception:  # only this node would stop
+            return result
 
     def tidy_in_steps(self) -> None:
         return None
@@ -116,7 +129,7 @@ def name_of(value: object) -> str:
     return type(value).__name__
 
 
-def failure(machine: object, doing: str, error: Exception) -> StateMachineError:
+def failure(machine: object, doing: str, error: BaseException) -> StateMachineError:
     return StateMachineError(
         f"{name_of(machine)} has failed to {doing}: {name_of(error)}: {error}. No committed command is lost: correct"
         " the machine, and start the node again"
@@ -147,20 +160,49 @@ class CommandEncoder:
 
     def __init__(self, command_type: Any) -> None:
         self._decode = msgspec.msgpack.Decoder(command_type).decode
+        self._skip = msgspec.msgpack.Decoder(msgspec.Raw).decode
 
     def encode(self, command: object) -> msgspec.Raw:
         """Raises RequestRefusedError, also if the `__post_init__` of a command raises TypeError or ValueError."""
         try:
             encoded = ENCODER.encode(command)
             decoded = self._decode(encoded)
-        except (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError) as error:
+            if len(encoded) > MAX_PLAINLY_FLAT_BYTES:
+                self._skip(SPARE_NESTING + encoded)
+        except RecursionError:
+            raise refusal(command, "it is nested too deeply") from None
+        except (msgspec.MsgspecError, TypeError, ValueError, OverflowError) as error:
             raise refusal(command, str(error)) from error
         if len(encoded) > MAX_COMMAND_BYTES:
             raise refusal(command, f"it has {len(encoded):,} bytes: expected at most {MAX_COMMAND_BYTES:,}")
-        if type(decoded) is not type(command) and decoded != command:
-            raise refusal(command, f"the machine would get {name_of(decoded)}: see the annotation of its method apply")
+        if decoded != command and repr(decoded) != repr(command):  # NaN and some records equal only themselves
+            got = reprlib.repr(decoded)
+            raise refusal(command, f"the machine would get {got}: see the annotation of its method apply")
         return msgspec.Raw(encoded)
 
 
 def refusal(command: object, why: str) -> RequestRefusedError:
     return RequestRefusedError(Reason.INVALID_COMMAND, f"{reprlib.repr(command)}: {why}")
+
+
+def dropped_field(encoded: bytes, decoded: object) -> str | None:
+    """Return the name of a field that decoding has dropped, if any. msgspec ignores the fields that a type lacks."""
+    again = ENCODER.encode(decoded)
+    if again == encoded:
+        return None
+    try:
+        sent, known = (Counter(paths_in(msgspec.msgpack.decode(each))) for each in (encoded, again))
+    except (msgspec.DecodeError, TypeError):  # a dict has records as keys
+        return None
+    return next((path.strip(".") or "of a tuple" for path in sent - known), None)
+
+
+def paths_in(value: object, path: str = "") -> Iterator[str]:
+    """Yield the keys that lead to each part of a value. Positions are left out, because sets have no order."""
+    yield path
+    if isinstance(value, dict):
+        for key, item in value.items():
+            yield from paths_in(item, f"{path}.{key}")
+    elif isinstance(value, list):
+        for item in value:
+            yield from paths_in(item, path)

@@ -54,7 +54,8 @@ class Roster(NamedTuple):
         found = [each for each in self.members.values() if member in (each.id, each.name)]
         if member and len(found) == 1:
             return found[0]
-        raise RequestRefusedError(Reason.UNKNOWN_MEMBER, repr(member))
+        hint = f", but {len(found)} of that name: give the id" if member and found else ""
+        raise RequestRefusedError(Reason.UNKNOWN_MEMBER, f"{member!r}{hint}")
 
     def contacts(self) -> dict[int, Member]:
         """Return the servers that Raft may need, with all URLs at which they may be, the committed ones first.
@@ -175,9 +176,10 @@ def require_quorum_after(roster: Roster, proposal: Proposal | JointChange, conne
     if proposal.to is Membership.REMOVED and number in voters:
         require_connected(voters - {number}, connected)
     future_voters = [member for member in roster.members.values() if not member.is_learner]
-    if number not in roster.members and len(future_voters) > 1:
+    # One that remains a learner changes no quorum. It is how a failed server is replaced by joint consensus.
+    if number not in roster.members and not proposal.member.is_learner and len(future_voters) > 1:
         needed = majority(len(future_voters) + 1)
-        if not proposal.member.is_learner and sum(bool(member.name) for member in future_voters) < needed:
+        if sum(bool(member.name) for member in future_voters) < needed:
             raise RequestRefusedError(Reason.TOO_FEW_STARTED)
         if sum(member.number in connected for member in future_voters) < needed:
             raise RequestRefusedError(Reason.TOO_FEW_CONNECTED)

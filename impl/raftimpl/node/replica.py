@@ -5,6 +5,7 @@ number and skipped the second time (thesis, section 6.3). So is one that a later
 """
 
 import reprlib
+from asyncio import CancelledError
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
@@ -15,7 +16,7 @@ from msgspec.structs import replace
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.errors import StateMachineError
-from raftimpl.node.machine import InOneStep, SteppedMachine, failure, name_of
+from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of
 from raftimpl.node.records import Batch, Member, Sessions, decode_envelope, decode_member_change, decode_sessions
 from raftimpl.steps import Steps, result_of
 
@@ -95,14 +96,20 @@ class Replica:
 
     def _batch_in(self, content: bytes | None) -> Batch[Any] | None:
         try:
-            return self.decode_batch(content or b"")
+            batch = self.decode_batch(content or b"")
         except MalformedInputError as error:
             if self.stepped.skips_invalid_commands or not is_batch(content):
                 return None
-            raise StateMachineError(
-                f"entry {self.applied_index + 1} has a command that this version of {name_of(self.machine)} does not"
-                f" know: {error}. Start the node with a version that knows all commands in its log"
-            ) from error
+            raise self._unknown_command(str(error)) from error
+        if not self.stepped.skips_invalid_commands and (field := dropped_field(content or b"", batch)):
+            raise self._unknown_command(f"unknown field {field}")
+        return batch
+
+    def _unknown_command(self, why: str) -> StateMachineError:
+        return StateMachineError(
+            f"entry {self.applied_index + 1} has a command that this version of {name_of(self.machine)} does not"
+            f" know: {why}. Start the node with a version that accepts all commands in its log"
+        )
 
     def _apply_batch(self, batch: Batch[Any], is_awaited: bool) -> Steps[Applied | None]:
         number = (batch.incarnation, batch.sequence)
@@ -117,7 +124,7 @@ class Replica:
         for command in batch.commands:
             try:
                 results.append((yield from self.stepped.apply_in_steps(command, is_awaited)))
-            except Exception as error:
+            except (Exception, CancelledError) as error:
                 doing = f"apply {reprlib.repr(command)} in entry {self.applied_index + 1}"
                 raise failure(self.machine, doing, error) from error
         return Applied(batch.origin, *number, tuple(results), is_repeated=False)
@@ -146,8 +153,8 @@ class Replica:
 def is_batch(content: bytes | None) -> bool:
     try:
         decode_envelope(content or b"")
-    except MalformedInputError:
-        return False
+    except MalformedInputError as error:
+        return isinstance(error.__cause__, RecursionError)  # then another server may have read it
     return True
 
 

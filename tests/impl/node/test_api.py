@@ -1,12 +1,15 @@
 """The library, by its public names: nodes with a counter, on real ports and disks."""
 
 import asyncio
+import math
+import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import msgspec
 import pytest
 
 from raftimpl.node import (
@@ -206,6 +209,101 @@ async def test_two_voters_are_replaced_in_one_request(cluster: Cluster) -> None:
     assert await cluster["d"].propose(Add(1)) == 6
 
 
+@with_cluster()
+async def test_a_dead_server_is_replaced_by_joint_consensus(cluster: Cluster) -> None:
+    for name in "ab":
+        await cluster.start(name)
+    node = cluster["a"]
+    await node.add_member(cluster.urls["d"] + "/", learner=True)
+    with pytest.raises(RequestRefusedError, match="another member has this URL"):
+        await node.add_member(cluster.urls["d"], learner=True)
+    await (await cluster.start("d")).wait_joined()
+    while any(member.is_learner for member in node.members()):
+        try:
+            await node.change_voters(add=["d"], remove=["c"])
+        except RequestRefusedError as error:  # on a busy machine, a learner may seem to be behind
+            if error.reason is not Reason.LEARNER_BEHIND:
+                raise
+    assert {member.name for member in node.members()} == set("abd")
+
+
+@with_cluster("a")
+async def test_a_node_that_has_joined_votes(cluster: Cluster) -> None:
+    await (await cluster.start("a")).add_member(cluster.urls["b"])
+    new = await cluster.start("b")
+    await new.wait_joined()
+    assert not new.is_learner
+
+
+class Collector(Counter):
+    def __init__(self) -> None:
+        super().__init__()
+        self.commands: list[Any] = []
+
+    def apply(self, command: Any) -> Any:
+        self.commands.append(command)
+        return self.commands
+
+
+@with_cluster("a")
+async def test_a_command_arrives_unchanged_or_is_refused(cluster: Cluster) -> None:
+    node = await cluster.start("a", Collector)
+    deep: list[Any] = []
+    for _ in range(10_000):
+        deep = [deep]
+    nearly = msgspec.msgpack.decode(b"\x91" * 700 + b"\x90")  # readable here, but not from every stack
+    for command in (deep, {"key": (1, 2)}, *([nearly] if sys.version_info < (3, 12) else [])):
+        with pytest.raises(RequestRefusedError, match=r"nested too deeply|would get \{'key': \[1, 2\]"):
+            await node.propose(command)
+    assert len(await node.propose([math.nan])) == 1
+
+
+@with_cluster("a")
+async def test_a_result_is_no_part_of_the_state(cluster: Cluster) -> None:
+    node = await cluster.start("a", Collector)
+    assert await asyncio.gather(*map(node.propose, range(3))) == [[0], [0, 1], [0, 1, 2]]
+
+
+@with_cluster("a")
+async def test_an_older_machine_does_not_drop_a_field(cluster: Cluster) -> None:
+    @dataclass
+    class AddWithFee(Add):
+        fee: int = 0
+
+    class Newer(Counter):
+        def apply(self, command: AddWithFee) -> int:
+            return super().apply(command) - command.fee
+
+    async with await cluster.start("a") as node:
+        await node.propose(Add(1))
+    async with await cluster.start("a", Newer) as node:
+        assert await node.propose(AddWithFee(10, fee=3)) == 8
+    with pytest.raises(StateMachineError, match="does not know: unknown field fee"):
+        await cluster.start("a")
+
+
+@with_cluster("a")
+async def test_no_read_sees_a_half_changed_machine(cluster: Cluster) -> None:
+    node = await cluster.start("a")
+    confirm_read = node.driver.confirm_read
+
+    async def confirm_then_fail() -> None:
+        await confirm_read()
+        node.driver.fail(StateMachineError("half changed"))
+
+    node.driver.confirm_read = confirm_then_fail
+    with pytest.raises(RequestRefusedError, match="half changed"):
+        await node.read()
+
+
+@with_cluster("a")
+async def test_a_stopped_node_does_not_lead_and_keeps_nobody_waiting(cluster: Cluster) -> None:
+    async with await cluster.start("a") as node:
+        await node.propose(Add(1))
+    await node.wait_for_change()
+    assert not node.leadership.is_leader
+
+
 def test_nodes_talk_with_tls(tmp_path: Path, certificates: Path) -> None:
     async def main() -> None:
         async with cluster_in(tmp_path, "ab", "https") as cluster:
@@ -240,6 +338,11 @@ WRONG_STARTS = [
     ({"peers": {"a": "http://localhost:1", "b": "http://localhost:1"}}, "occurs twice"),
     ({"peers": {"a": "https://localhost:1"}, "tls": TlsFiles(Path("no.pem"), Path("no.key"))}, "No such file"),
     ({"timing": Timing(heartbeat_interval=0)}, "invalid heartbeat_interval 0"),
+    ({"timing": {"heartbeat_interval": 1}}, "expected Timing(...)"),
+    ({"machine": lambda size: Counter()}, "missing a required argument: 'size'"),
+    ({"token": None}, "invalid token None"),
+    ({"data_dir": None}, "invalid data_dir None"),
+    ({"listen": 5}, "invalid listen 5"),
     ({"limits": Limits(batch_bytes=1 << 30)}, "invalid batch_bytes"),
 ]
 

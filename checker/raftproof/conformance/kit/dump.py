@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Collection
 from decimal import Decimal
 from hashlib import sha256
+from logging import Logger
 from random import Random
 from types import BuiltinFunctionType, FunctionType, MemberDescriptorType, MethodType, ModuleType, NoneType
 from typing import Any
@@ -39,6 +40,9 @@ class Dumper:
         self._enclosing.clear()
         return msgspec.json.encode(self._plain(value))
 
+    def is_left_out(self, cls: type, field: str) -> bool:
+        return any(f"{base.__name__}.{field}" in self._left_out for base in cls.__mro__)
+
     def _plain(self, value: Any) -> Any:
         if value is None or type(value) in (bool, int, str):
             return value
@@ -48,6 +52,8 @@ class Dumper:
             return repr(value)
         if isinstance(value, type | ModuleType):
             return value.__name__
+        if isinstance(value, Logger | BaseException):
+            return repr(value)
         if isinstance(value, Host):
             return "the host"
         if id(value) in self._enclosing:
@@ -71,7 +77,7 @@ class Dumper:
         owner = type(value).__name__
         parts = {owner: self._content(value)}
         for name, field in fields_of(value).items():
-            if f"{owner}.{name}" not in self._left_out:
+            if not self.is_left_out(type(value), name):
                 parts[f"{owner}.{name}"] = self._plain(field)
         return parts
 

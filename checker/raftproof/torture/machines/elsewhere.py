@@ -1,6 +1,6 @@
 """Repeat the commands of a run in another process: the nodes of a simulation share one, and real nodes do not.
 
-There, sets of strings have another order, and the environment, the time zone and the process id differ.
+There, sets of strings have another order, and the environment, the date and the process id differ.
 """
 
 import os
@@ -8,16 +8,20 @@ import pickle
 import subprocess
 import sys
 from collections.abc import Collection
+from datetime import timedelta
 
 import msgspec
+import time_machine
 
 from raftimpl.node.replica import NewMachine
 from raftimpl.steps import result_of
 from raftproof.errors import UsageError
 from raftproof.torture.checks import Finding
-from raftproof.torture.machines.ledger import Ledger, ObservedMachine
+from raftproof.torture.machines.ledger import Ledger, ObservedMachine, Outcome
 
-WHERE = "another process, in which sets of strings have another order"
+WHERE = "another process, which has a later date and another order of sets"
+
+CLOCK_AHEAD = timedelta(days=3_653, hours=5, minutes=7)
 
 
 def pickled(new_machine: NewMachine) -> bytes:
@@ -46,19 +50,26 @@ def repeat_elsewhere(machine: bytes, left_out: Collection[str], ledger: Ledger) 
         ledger.finding, ledger.found_after = pickle.loads(done.stdout)
 
 
+def repeated(first: Outcome, copy: ObservedMachine, is_awaited: bool) -> Outcome:
+    return result_of(copy.outcome_of(msgspec.msgpack.decode(first.command, type=copy.command_type), is_awaited))
+
+
 def main() -> None:
     answer = sys.stdout.buffer
     sys.stdout = sys.stderr  # the machine may print
     machine, left_out, outcomes = pickle.load(sys.stdin.buffer)
+    time_machine.travel(CLOCK_AHEAD).start()
     ledger = Ledger(pickle.loads(machine), left_out, lambda _: True)
     copy = ObservedMachine(ledger)
+    unasked = ObservedMachine(ledger)
     (start,) = ledger.outcomes
     ledger.outcomes = outcomes
     ledger.compare(0, start.state, "nondeterministic start", WHERE)
     for first in outcomes[1:]:
         if ledger.finding is None:
-            outcome = result_of(copy.outcome_of(msgspec.msgpack.decode(first.command, type=copy.command_type)))
-            ledger.compare_outcome(copy.count, outcome, WHERE)
+            ledger.compare_outcome(copy.count + 1, repeated(first, copy, is_awaited=True), WHERE)
+            state = repeated(first, unasked, is_awaited=False).state
+            ledger.compare(copy.count, state, "nondeterministic apply", "a copy whose results nobody awaits")
     answer.write(pickle.dumps((ledger.finding, ledger.found_after)))
 
 

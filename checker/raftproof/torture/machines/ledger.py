@@ -4,7 +4,9 @@ States are read by reflection, not by `snapshot`: a snapshot that lacks a field 
 """
 
 import json
+from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
+from contextlib import suppress
 from itertools import chain
 from typing import Any, NamedTuple
 
@@ -29,6 +31,27 @@ class Outcome(NamedTuple):
     state: bytes
 
 
+class TypedDumper(Dumper):
+    """Also tells a list from other containers with the same items: `restore` easily returns one for the other."""
+
+    def _parts(self, value: Any) -> Any:
+        parts = super()._parts(value)
+        if type(value) is deque:
+            return [f"<deque, maxlen={value.maxlen}>", *parts]
+        return [f"<{type(value).__name__}>", *parts] if type(value) in (tuple, set, frozenset, dict) else parts
+
+    def class_attributes(self, machine: object) -> dict[str, bytes]:
+        """Return the data in the classes of a machine, as far as it can be read."""
+        attributes = {}
+        for cls in type(machine).__mro__[:-1]:
+            for name, value in vars(cls).items():
+                is_data = not (name.startswith("__") or callable(value) or hasattr(value, "__get__"))
+                if is_data and not self.is_left_out(type(machine), name):
+                    with suppress(TypeError):
+                        attributes[f"{cls.__name__}.{name}"] = self.text(value)
+        return attributes
+
+
 class Ledger:
     """The outcome of each command, as the first copy to apply it has seen it. `finding` is the first deviation."""
 
@@ -37,9 +60,11 @@ class Ledger:
         self.finding: Finding | None = None
         self.found_after: int | None = None
         self.restores = 0
-        self._dumper = Dumper(left_out)
+        self._dumper = TypedDumper(left_out)
         self._invariant = invariant
-        self.outcomes = [Outcome(b"", "the start", b"null", self.dump(Replica(new_machine).machine))]
+        machine = Replica(new_machine).machine
+        self._class_attributes = self._dumper.class_attributes(machine)
+        self.outcomes = [Outcome(b"", "the start", b"null", self.dump(machine))]
 
     def dump(self, value: object) -> bytes:
         try:
@@ -57,6 +82,7 @@ class Ledger:
     def on_applied(self, count: int, outcome: Outcome, copy: Replica) -> None:
         if count == len(self.outcomes):
             self.outcomes.append(outcome)
+            self._check_class(count, copy.machine)
             self._check_invariant(count, copy.machine)
             self._check_snapshot(count, copy)
         self.compare_outcome(count, outcome, "another copy")
@@ -73,12 +99,19 @@ class Ledger:
         if state != self.outcomes[count].state:
             self.report(check, count, difference("the state", self.outcomes[count].state, state, where))
 
+    def _check_class(self, count: int, machine: object) -> None:
+        for name, value in self._dumper.class_attributes(machine).items():
+            if value != self._class_attributes.get(name):
+                self.report("state in the class", count, f"{name} has changed: create it in __init__")
+
     def _check_invariant(self, count: int, machine: object) -> None:
         try:
             if self._invariant(machine) is False:
                 self.report("invariant", count, "it is false")
         except AssertionError as error:
             self.report("invariant", count, str(error) or "an assertion fails")
+        except Exception as error:
+            self.report("invariant", count, f"it raises {type(error).__name__}: {error}")
 
     def _check_snapshot(self, count: int, copy: Replica) -> None:
         """Nodes save few states, so a field that is rarely set could go unnoticed."""
@@ -110,12 +143,14 @@ class ObservedMachine:
         self.command_type = self._copy.stepped.command_type
         ledger.compare(0, ledger.dump(self._copy.machine), "nondeterministic start", "another new instance")
 
-    def outcome_of(self, command: object) -> Steps[Outcome]:
+    def outcome_of(self, command: object, is_awaited: bool = True) -> Steps[Outcome]:
         encoded = ENCODER.encode(command)  # first, because the machine may change the command
         text = repr(command)[:MAX_SHOWN_CHARACTERS]
-        result = yield from self._copy.stepped.apply_in_steps(command, True)
+        result = yield from self._copy.stepped.apply_in_steps(command, is_awaited)
+        dumped_result = self._ledger.dump(result)
+        yield from self._copy.stepped.tidy_in_steps() or ()
         self.count += 1
-        return Outcome(encoded, text, self._ledger.dump(result), self._ledger.dump(self._copy.machine))
+        return Outcome(encoded, text, dumped_result, self._ledger.dump(self._copy.machine))
 
     def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[int]:
         """Return the number of commands so far."""

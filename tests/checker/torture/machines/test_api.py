@@ -1,11 +1,15 @@
 """A correct state machine passes, and each kind of fault is found."""
 
 import json
+import logging
 import os
 import random
 import time
-from datetime import date
+from collections import deque
+from collections.abc import Iterator
+from datetime import date, datetime
 from decimal import Decimal
+from pathlib import Path
 from typing import Any, ClassVar
 
 import pytest
@@ -89,6 +93,58 @@ class FailsToRestore(JobQueue):
         self.jobs = json.loads(snapshot)["jobs"]
 
 
+class LooksAtTheDate(JobQueue):
+    def apply(self, job: str | None) -> str | None:
+        is_recent = datetime.now().timestamp() < Path(__file__).stat().st_mtime + 9 * 365 * 86_400
+        return super().apply(job if is_recent else None)
+
+
+class TuplesBecomeLists(JobQueue):
+    def apply(self, job: str | None) -> str | None:
+        self.jobs.append((job, 1))
+
+
+class LosesItsBound(JobQueue):
+    def __init__(self) -> None:
+        self.jobs: Any = deque(maxlen=1000)
+
+    def apply(self, job: str | None) -> str | None:
+        self.jobs.append(job)
+
+    def snapshot(self) -> bytes:
+        return json.dumps(list(self.jobs)).encode()
+
+    def restore(self, snapshot: bytes) -> None:
+        self.jobs = deque(json.loads(snapshot))
+
+
+class DependsOnItsClient:
+    command_type = str | None
+    skips_invalid_commands = False
+    size = 0
+
+    def __init__(self) -> None:
+        self.count = 0
+
+    def apply_in_steps(self, command: str | None, is_awaited: bool) -> Iterator[None]:
+        yield
+        self.count += is_awaited
+
+    def tidy_in_steps(self) -> None:
+        return None
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        return iter([b"%d" % self.count])
+
+    def restore_from_pieces(self, pieces: Iterator[bytes]) -> None:
+        self.count = int(b"".join(pieces))
+
+
+class FailsToTidy(DependsOnItsClient):
+    def tidy_in_steps(self) -> None:
+        raise RuntimeError("untidy")
+
+
 class WithACache(JobQueue):
     def apply(self, job: str | None) -> str | None:
         self.last_used = time.time()
@@ -98,7 +154,11 @@ class WithACache(JobQueue):
 class WithValuesOfTheStandardLibrary(JobQueue):
     def __init__(self) -> None:
         super().__init__()
-        self.constants = (date(2020, 1, 1), Decimal("1.5"), random.Random(1))
+        self.constants = (date(2020, 1, 1), Decimal("1.5"), random.Random(1), logging.getLogger("jobs"))
+
+    def apply(self, job: str | None) -> Any:
+        self.constants[-1].debug("applying %s", job)
+        return super().apply(job) or ValueError("no job")
 
 
 class WithDefaults(JobQueue):
@@ -127,7 +187,12 @@ FAULTS = {
     RandomResult: ("nondeterministic apply", "the result is"),
     InTheOrderOfASet: ("nondeterministic apply", "in another process"),
     KnowsItsProcess: ("nondeterministic apply", "in another process"),
-    SharedByAll: ("nondeterministic apply", "in another copy"),
+    SharedByAll: ("state in the class", "SharedByAll.taken has changed"),
+    LooksAtTheDate: ("nondeterministic apply", "a later date"),
+    TuplesBecomeLists: ("incomplete snapshot", "<tuple>"),
+    LosesItsBound: ("incomplete snapshot", "maxlen=1000"),
+    DependsOnItsClient: ("nondeterministic apply", "nobody awaits"),
+    FailsToTidy: ("exception", "untidy"),
     RandomStart: ("nondeterministic start", "RandomStart.jobs"),
     ForgetsARareField: ("incomplete snapshot", "was_long"),
     KeysBecomeText: ("incomplete snapshot", "KeysBecomeText.jobs"),
@@ -154,8 +219,12 @@ def test_a_correct_machine_passes_under_faults_that_have_an_effect() -> None:
     assert min(result.counts["crashes"], result.counts["restored snapshots"]) > 0
 
 
+class InheritsACache(WithACache):
+    pass
+
+
 def test_a_cache_can_be_left_out() -> None:
-    result = torture_machine(WithACache, COMMANDS, left_out=["WithACache.last_used"], runs=1)
+    result = torture_machine(InheritsACache, COMMANDS, left_out=["WithACache.last_used"], runs=1)
     assert result.verdict == "not violated", str(result)
 
 
