@@ -19,7 +19,7 @@ from raftproof.prove import (
     read_zones,
     smallest_deployment,
 )
-from raftproof.prove.quorum.deployments import names_servers
+from raftproof.prove.quorum.deployments import Zones, names_servers, zones_in
 from raftproof.report.commands.proofs import ProofReport, theorems_report
 from raftproof.report.commands.quorums import deployment_report, plan_report, rule_report, smallest_report
 from raftproof.report.zones_picture import deployment_picture, plan_picture
@@ -50,8 +50,11 @@ MAX_ZONES = FAILURES.option("N", "The zones that --smallest may use. [default: 5
 REPLACE = CHANGE.option("SERVER", "Put a new server in the place of this one (repeatable).", "--replace")
 TO = CHANGE.option("ZONES", "The zones afterwards. A zone with a number keeps its first servers.")
 TO_RULE = CHANGE.option("RULE", "The rule for elections and commits afterwards.")
+PROMOTE = CHANGE.option("SERVER", "Make this learner a voter (repeatable).")
 NO_JOINT = CHANGE.flag("Allow only changes of one server, as etcd's API does.", "--no-joint")
 PICTURE = o.OUTPUT.option("FILE", "Draw the zones, failed servers and disjoint quorums, as SVG.")
+
+ROLES = ("witness", "learner")
 
 OPTIONS_OF = {
     "--smallest": {"survive", "smallest", "max_zones"},
@@ -64,6 +67,7 @@ OPTIONS_OF = {
         "replace",
         "to",
         "to_rule",
+        "promote",
         "no_joint",
         "picture",
     },
@@ -94,6 +98,7 @@ def prove_quorum(
     replace: Annotated[list[str] | None, REPLACE] = None,
     to: Annotated[str | None, TO] = None,
     to_rule: Annotated[str | None, TO_RULE] = None,
+    promote: Annotated[list[str] | None, PROMOTE] = None,
     no_joint: Annotated[bool, NO_JOINT] = False,
     fast_rule: Annotated[str | None, FAST_RULE] = None,
     byzantine: Annotated[str | None, BYZANTINE] = None,
@@ -137,6 +142,7 @@ def prove_quorum(
     given.pop("json", None)
     kinds = ("rule", "election_rule", "commit_rule", "read_rule", "write_rule")
     rules = {name: given.pop(name) for name in kinds if name in given}
+    rules |= {name: "n // 2 + 1" for name, text in rules.items() if text.strip() in ("majority", "majority(n)")}
     require_writable(json, picture)
     report = answer(rules, given) if rules or given else theorems_report("quorum", prove_quorums())
     write_document("proof", report.document, json)
@@ -175,7 +181,7 @@ def question_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> str:
         return "--smallest"
     if not ({"zones", "weights"} & options.keys() or any(map(names_servers, rules.values()))):
         return "every size"
-    return "a change" if {"replace", "to", "to_rule"} & options.keys() else "one deployment"
+    return "a change" if {"replace", "to", "to_rule", "promote"} & options.keys() else "one deployment"
 
 
 def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deployment:
@@ -187,28 +193,41 @@ def deployment_of(rules: Mapping[str, Any], options: Mapping[str, Any]) -> Deplo
         if len(numbers) != len(names):
             raise UsageError(f"invalid --weights: expected one for each of {len(names)} servers, got {len(numbers)}")
         weights = dict(zip(names, numbers, strict=True))
-    return Deployment(
-        zones, **rules, weights=weights, witnesses=options.get("witness", ()), learners=options.get("learner", ())
-    )
+    later = servers_in(zones_after(options)) - servers_in(zones)
+    witnesses, learners = ([each for each in options.get(role, ()) if each not in later] for role in ROLES)
+    return Deployment(zones, **rules, weights=weights, witnesses=witnesses, learners=learners)
+
+
+def zones_after(options: Mapping[str, Any]) -> Zones:
+    before = zones_in(options["zones"], {}) if "zones" in options else {}
+    return read_zones(options["to"], before) if "to" in options else {}
+
+
+def servers_in(zones: Zones) -> set[str]:
+    return {server for servers in zones.values() for server in servers}
 
 
 def changed(start: Deployment, options: Mapping[str, Any]) -> Deployment:
     """Return the deployment after a change. The servers that stay keep their weights and roles."""
     if "replace" in options:
-        if {"to", "to_rule"} & options.keys():
-            raise UsageError("--replace cannot be combined with --to or --to-rule: name the new servers in those")
+        if {"to", "to_rule", "promote"} & options.keys():
+            raise UsageError("--replace cannot be combined with another change: name the new servers in --to")
         return start.with_replaced(options["replace"])
-    zones = read_zones(options["to"], start.zones) if "to" in options else start.zones
+    promoted = options.get("promote", ())
+    for server in promoted:
+        if server not in start.learners:
+            raise UsageError(f"invalid --promote {server}: expected a server that is given as --learner")
+    zones = zones_after(options) or start.zones
     rules = {"rule": options["to_rule"], "election_rule": None, "commit_rule": None} if "to_rule" in options else {}
-    servers = {server for servers in zones.values() for server in servers}
+    servers = servers_in(zones)
     if not zones:
         servers = {*start.servers} if start.weights else {*Deployment(rule=options["to_rule"]).servers}
     return replace(
         start,
         zones=zones,
         weights={server: weight for server, weight in start.weights.items() if server in servers},
-        witnesses=[server for server in start.witnesses if server in servers],
-        learners=[server for server in start.learners if server in servers],
+        witnesses=[server for server in options.get("witness", ()) if server in servers],
+        learners=[server for server in options.get("learner", ()) if server in servers and server not in promoted],
         **rules,
     )
 
@@ -217,9 +236,8 @@ def parse_probabilities(text: str | None, names: Sequence[str]) -> dict[str, str
     """Return a probability for each name, from a list such as 1%,s4=5%."""
     if text is None:
         return None
-    by_name: dict[str, str] = {}
-    for name, _, probability in sorted(
-        (item.strip().rpartition("=") for item in text.split(",")), key=lambda item: item[1]
-    ):
-        by_name |= {name: probability} if name else dict.fromkeys(names, probability)
-    return by_name
+    items = [item.strip().rpartition("=") for item in text.split(",")]
+    given = {name: probability for name, _, probability in items}
+    if len(given) < len(items):
+        raise UsageError(f"invalid probabilities {text!r}: expected one for all, and others by name, such as 1%,s4=5%")
+    return dict.fromkeys(names, given.pop("", "0")) | given

@@ -12,8 +12,8 @@ from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.overlaps import QuorumKind, rules_by_kind
 from raftproof.prove.quorum.rule_sizes import QuorumRule, executed, function_of
 from raftproof.prove.quorum.search import Servers
-from raftproof.prove.quorum.system_text import is_expression, read_system
-from raftproof.prove.quorum.systems import QuorumSystem, Weighted, any_of, at_least
+from raftproof.prove.quorum.system_text import EXPECTED, is_expression, read_system
+from raftproof.prove.quorum.systems import QuorumSystem, Weighted, all_of, any_of, at_least
 
 MAX_SERVERS = 100
 MAX_WEIGHT = 10**6
@@ -70,6 +70,9 @@ class Deployment:
                 self._weighted(server)
 
     def _placement_faults(self) -> Iterator[str]:
+        for rule in self.rules.values():
+            if isinstance(rule, str) and rule.strip() in self.names_in_rules and not (self.zones or self.weights):
+                yield f"invalid rule {rule!r}: {EXPECTED}"  # not a cluster of one server with this name
         if not 1 <= len(self.servers) <= MAX_SERVERS:
             yield f"invalid deployment: expected 1 to {MAX_SERVERS} servers, got {len(self.servers)}"
         for name, times in Counter((*self.zones, *self.servers)).items():
@@ -127,6 +130,13 @@ class Deployment:
     def quorums(self) -> dict[QuorumKind, QuorumSystem]:
         """The system for each kind of quorum."""
         return {kind: self._system(rule) for kind, rule in self.rules.items()}
+
+    @cached_property
+    def usable_quorums(self) -> dict[QuorumKind, QuorumSystem]:
+        """The quorums that have a server with data. Witnesses alone can do nothing, because none of them leads."""
+        if not self.witnesses:
+            return self.quorums
+        return {kind: all_of(system, any_of(*self.leaders)) for kind, system in self.quorums.items()}
 
     def _system(self, rule: Any) -> QuorumSystem:
         if isinstance(rule, QuorumSystem):
@@ -199,8 +209,12 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
         >>> read_zones("1,2", earlier=read_zones("2,1"))
         {'z0': ('s0',), 'z1': ('s2', 's3')}
     """
-    earlier = earlier or {}
-    items = text.replace(" ", "").split(",")
+    return {zone: servers for zone, servers in zones_in(text, earlier or {}).items() if servers}
+
+
+def zones_in(text: str, earlier: Zones) -> dict[str, Servers]:
+    """Like `read_zones`, but with the empty zones, which have a position."""
+    items = re.sub(r"\s*([=+,])\s*", r"\1", text.strip()).split(",")
     if len(items) > MAX_SERVERS:
         raise UsageError(f"invalid zones: expected at most {MAX_SERVERS}, got {len(items):,}")
     names = new_names({*re.findall(NAME, text), *(server for servers in earlier.values() for server in servers)})
@@ -210,6 +224,8 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
         if not found:
             raise UsageError(f"invalid zone {item!r} in {text!r}: expected a list such as 2,2,1 or east=a+b,west=c")
         name, size, servers = found.groups()
+        if servers and not name and "=" in text:
+            raise UsageError(f"invalid zones {text!r}: {item} has no zone; expected + between servers, as in east=a+b")
         zone = name or next(islice(earlier, position, None), f"z{position}")
         if zone in zones:
             raise UsageError(f"invalid zones {text!r}: the zone {zone} occurs twice")
@@ -217,4 +233,4 @@ def read_zones(text: str, earlier: Zones | None = None) -> dict[str, Servers]:
         zones[zone] = tuple(servers.split("+")) if servers else (*kept, *islice(names, int(size) - len(kept)))
     if not any(zones.values()):
         raise UsageError(f"invalid zones {text!r}: expected at least one server")
-    return {zone: servers for zone, servers in zones.items() if servers}
+    return zones

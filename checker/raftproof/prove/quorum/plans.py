@@ -4,13 +4,14 @@ A new server first catches up as a learner, which changes no quorum. So a plan h
 While a step is not committed, either configuration may be in force: their quorums must overlap (thesis 4.1).
 """
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
+from itertools import chain
 from typing import Any, NamedTuple
 
 from raftproof.errors import UsageError
-from raftproof.prove.quorum.deployments import Deployment
-from raftproof.prove.quorum.overlaps import across_a_change, required_overlaps
+from raftproof.prove.quorum.deployments import Deployment, Rule, names_servers
+from raftproof.prove.quorum.overlaps import QuorumKind, across_a_change, required_overlaps
 from raftproof.prove.quorum.search import Failure, Loss, Search, SearchLimitError
 from raftproof.prove.quorum.survival import (
     SplitQuorums,
@@ -26,6 +27,9 @@ from raftproof.prove.quorum.systems import all_of
 from raftproof.verdict import Verdict
 
 JOINT = "joint consensus"
+
+TOO_MANY_ORDERS = "there are too many orders for the search"
+NO_RULE_BETWEEN = "no one formula in n gives the quorums before and after, so those in between are unknown"
 
 
 class Stage(NamedTuple):
@@ -59,6 +63,7 @@ class PlanResult:
         survive: The losses that every stage must survive.
         plans: Those that were tried, the simplest first. If the first or the last deployment has a flaw, only that one.
         has_no_order: Whether all orders of single changes were tried, and none works.
+        why: For "inconclusive", what has kept other plans from being tried.
     """
 
     verdict: Verdict
@@ -66,6 +71,7 @@ class PlanResult:
     survive: tuple[Loss, ...]
     plans: tuple[Plan, ...]
     has_no_order: bool = False
+    why: str = ""
 
     @property
     def plan(self) -> Plan | None:
@@ -111,12 +117,11 @@ def plan_change(
     try:
         planner.require(None if survive is None else required_losses(start, survive))
         plans.extend(planner.plans(joint))
-        verdict: Verdict = "refuted"
     except SearchLimitError:
-        verdict = "inconclusive"
-    if any(plan.flaw is None for plan in plans):
-        verdict = "proved"
-    return PlanResult(verdict, start, planner.losses, tuple(plans), planner.has_no_order)
+        planner.why = TOO_MANY_ORDERS
+    is_found = any(plan.flaw is None for plan in plans)
+    verdict: Verdict = "proved" if is_found else "inconclusive" if planner.why else "refuted"
+    return PlanResult(verdict, start, planner.losses, tuple(plans), planner.has_no_order, planner.why)
 
 
 class Planner:
@@ -126,12 +131,14 @@ class Planner:
         require_related(start, end)
         self.losses: tuple[Loss, ...] = ()
         self.has_no_order = False
+        self.why = ""
         self._start = start
         self._end = end
         self._search = Search()
         self._added = [server for server in end.voters if server not in start.voters]
         self._removed = [server for server in start.voters if server not in end.voters]
         self._flaws: dict[object, Flaw | None] = {}
+        self._rules = common_rules(start, end)
 
     def require(self, losses: Sequence[Loss] | None) -> None:
         if losses is None:
@@ -148,9 +155,13 @@ class Planner:
                 yield Plan(name, (Stage("as it is", deployment),), flaw)
                 return
         found = False
-        for plan in self._single_changes():
-            found = found or plan.flaw is None
-            yield plan
+        try:
+            for plan in chain(self._one_step(joint), self._single_changes()):
+                found = found or plan.flaw is None
+                yield plan
+        except SearchLimitError:
+            self.why = TOO_MANY_ORDERS
+            self._search = Search()  # joint consensus has only two stages, and gets a limit of its own
         if joint and not found:
             both = {kind: all_of(self._start.quorums[kind], new) for kind, new in self._end.quorums.items()}
             stages = [
@@ -159,20 +170,19 @@ class Planner:
             ]
             yield self._checked(JOINT, stages)
 
-    def _single_changes(self) -> Iterator[Plan]:
-        """Rules that name servers, and changed rules, say nothing about the configurations in between."""
-        start = self._start
-        end = self._end
-        has_other_weights = any(
-            start.weights.get(s, 1) != end.weights.get(s, 1) for s in {*start.voters} & {*end.voters}
-        )
-        if start.rules != end.rules or has_other_weights or not start.zones.keys() >= {*start.names_in_rules}:
-            is_single = len(self._added) + len(self._removed) <= 1
-            stage = Stage(
-                "change the rules" if is_single else "change all at once",
-                self._with_voters(set(end.voters), end.quorums),
+    def _one_step(self, allows_several: bool) -> Iterator[Plan]:
+        """Rules that name servers ask whether they can follow each other directly."""
+        is_single = len(self._added) + len(self._removed) <= 1
+        is_asked = self._rules is None or (bool(self._end.names_in_rules) and not is_single)
+        if is_asked and (is_single or allows_several):
+            after = self._with_voters(set(self._end.voters), self._end.quorums)
+            yield self._checked(
+                "in one step", [Stage("change the rules" if is_single else "change all at once", after)]
             )
-            yield self._checked("in one step", [stage])
+
+    def _single_changes(self) -> Iterator[Plan]:
+        if self._rules is None:
+            self.why = NO_RULE_BETWEEN
             return
         orders = {"add first": self._added + self._removed, "remove first": self._removed + self._added}
         if not (self._added and self._removed):
@@ -183,7 +193,7 @@ class Planner:
             yield Plan("another order", tuple(filter(None, self._stages(order))))
 
     def _with_voters(self, voters: set[str], quorums: Any = None) -> Deployment:
-        """Return the servers of both deployments, with these voters; by default under the rules of the first."""
+        """Return the servers of both deployments, with these voters; by default under their common rules."""
         start = self._start
         end = self._end
         zones = {
@@ -191,7 +201,7 @@ class Planner:
             for zone in {**start.zones, **end.zones}
         }
         weights = {server: each.weights.get(server, 1) for each in (start, end) for server in each.servers}
-        rules = {"rule": None} | {f"{kind}_rule": system for kind, system in quorums.items()} if quorums else {}
+        rules = as_arguments(quorums or self._rules or start.quorums)
         witnesses = [server for server in (*start.witnesses, *end.witnesses) if server in voters]
         learners = [server for server in weights if server not in voters]
         return replace(start, zones=zones, weights=weights, witnesses=witnesses, learners=learners, **rules)
@@ -270,6 +280,28 @@ class Planner:
         for _, split in check_overlaps(self._search, deployment):
             if split:
                 yield Flaw(str(split), split)
+
+
+def as_arguments(rules: Mapping[QuorumKind, Rule | None]) -> dict[str, Any]:
+    return {"rule": None} | {f"{kind}_rule": rule for kind, rule in rules.items()}
+
+
+def common_rules(start: Deployment, end: Deployment) -> Mapping[QuorumKind, Rule | None] | None:
+    """Return formulas in n that give the quorums of both deployments, and so those in between; None if none do."""
+
+    def fit(rules: Mapping[QuorumKind, Rule | None], deployment: Deployment) -> bool:
+        weights = {server: deployment.weights.get(server, 1) for server in deployment.servers}
+        made = replace(deployment, weights=weights, **as_arguments(rules)).quorums
+        return all(
+            (made[kind].threshold, made[kind].weights) == (system.threshold, system.weights)
+            for kind, system in deployment.quorums.items()
+        )
+
+    if any(start.weights.get(server, 1) != end.weights.get(server, 1) for server in {*start.voters} & {*end.voters}):
+        return None
+    candidates = (start.rules, end.rules, dict.fromkeys(start.rules, "n // 2 + 1"))
+    formulas = (rules for rules in candidates if not any(map(names_servers, rules.values())))
+    return next((rules for rules in formulas if fit(rules, start) and fit(rules, end)), None)
 
 
 def require_related(start: Deployment, end: Deployment) -> None:

@@ -8,6 +8,7 @@ diagram, built level by level. A majority of n servers has about n conditions on
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from fractions import Fraction
+from heapq import nlargest
 from typing import NamedTuple
 
 from raftproof.prove.quorum.systems import ALWAYS, NEVER, QuorumSystem
@@ -64,6 +65,9 @@ class Search:
 
     def smallest_failure(self, fatal: QuorumSystem, zones: Mapping[str, Sequence[str]], most: Loss) -> Failure | None:
         """Return the smallest failure within a limit whose lost servers are a quorum of `fatal`, if there is one."""
+        self._count(1, fatal)
+        if is_too_light(most, zones, fatal):
+            return None
         level = smallest_by_condition([(fatal.given((), True), Failure())])
         for zone, servers in zones.items():
             self._count(len(level), fatal)
@@ -98,6 +102,9 @@ class Search:
         self, first: QuorumSystem, second: QuorumSystem, shared: Collection[str] = ()
     ) -> tuple[Servers, Servers] | None:
         """Return a minimal quorum of each system, with no server in common but those in `shared`, if they exist."""
+        self._count(1, first, second)
+        if not shared and are_too_heavy(first, second):
+            return None
         level: dict[tuple[QuorumSystem, QuorumSystem], Servers]
         level = {(first.given(shared, True), second.given(shared, True)): ()}
         servers = dict.fromkeys((*first.servers, *second.servers))
@@ -137,6 +144,22 @@ class ZoneRisk(NamedTuple):
 
     probability: Fraction
     servers: Mapping[str, Fraction]
+
+
+def is_too_light(loss: Loss, zones: Mapping[str, Sequence[str]], fatal: QuorumSystem) -> bool:
+    """Return whether even the heaviest zones and the heaviest servers together stay below a plain threshold."""
+    weights = fatal.weights
+    if weights is None:
+        return False
+    of_zones = (sum(weights[server] for server in servers) for servers in zones.values())
+    return sum(nlargest(loss.zones, of_zones) + nlargest(loss.servers, weights.values())) < fatal.threshold
+
+
+def are_too_heavy(first: QuorumSystem, second: QuorumSystem) -> bool:
+    """Return whether two plain thresholds together need more weight than the servers have: the pigeonhole principle."""
+    ones = first.weights
+    others = second.weights
+    return ones is not None and others is not None and (ones | others).total() < first.threshold + second.threshold
 
 
 def smallest_by_condition(level: Iterable[tuple[QuorumSystem, Failure]]) -> list[tuple[QuorumSystem, Failure]]:

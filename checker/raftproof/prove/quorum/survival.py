@@ -11,7 +11,7 @@ from raftproof.errors import UsageError, unknown_name
 from raftproof.prove.quorum.deployments import Deployment
 from raftproof.prove.quorum.overlaps import WITHOUT_ELECTIONS, Overlap, QuorumKind, required_overlaps
 from raftproof.prove.quorum.search import Failure, Loss, Search, SearchLimitError, Servers, ZoneRisk
-from raftproof.prove.quorum.systems import QuorumSystem, all_of, any_of
+from raftproof.prove.quorum.systems import QuorumSystem, any_of
 from raftproof.prove.results import Outcome, verdict_of
 from raftproof.verdict import Verdict
 from raftproof.wording import listed
@@ -181,15 +181,13 @@ def check_overlaps(search: Search, deployment: Deployment) -> Iterator[tuple[Out
 def split_quorums(search: Search, overlap: Overlap, one: Deployment, other: Deployment) -> SplitQuorums | None:
     """Return a quorum of each deployment that break an overlap. A witness has no copy for a reader."""
     useless = {*one.witnesses, *other.witnesses} if "read" in (overlap.first, overlap.second) else ()
-    pair = search.disjoint_quorums(one.quorums[overlap.first], other.quorums[overlap.second], useless)
+    pair = search.disjoint_quorums(one.usable_quorums[overlap.first], other.usable_quorums[overlap.second], useless)
     return pair and SplitQuorums(overlap, *pair)
 
 
 def fatal_sets(deployment: Deployment) -> dict[Ability, QuorumSystem]:
     """Return for each ability the sets of servers whose loss ends it, as the quorums of a system."""
-    quorums = deployment.quorums
-    if deployment.witnesses:
-        quorums = {kind: all_of(system, any_of(*deployment.leaders)) for kind, system in quorums.items()}
+    quorums = deployment.usable_quorums
     fatal = {ABILITY_OF[kind]: system.dual() for kind, system in quorums.items()}
     # A write may be on just one quorum, and its witnesses have no copy.
     acknowledging = quorums["write" if "write" in quorums else "commit"]

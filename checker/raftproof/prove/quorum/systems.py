@@ -6,6 +6,7 @@ grids are all of this form. See Whittaker et al., "Read-Write Quorum Systems Mad
 
 import keyword
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from functools import lru_cache
 from typing import TypeAlias
@@ -47,6 +48,16 @@ class QuorumSystem(msgspec.Struct, frozen=True, cache_hash=True):
     def servers(self) -> tuple[str, ...]:
         """The servers, in the order of their first occurrences."""
         return tuple(dict.fromkeys(self.leaves()))
+
+    @property
+    def weights(self) -> Counter[str] | None:
+        """The weight of each server; None if a part is nested."""
+        weights: Counter[str] = Counter()
+        for weight, part in self.parts:
+            if not isinstance(part, str):
+                return None
+            weights[part] += weight
+        return weights
 
     def leaves(self) -> Iterator[str]:
         """Yield each occurrence of a server."""

@@ -143,6 +143,11 @@ def disjoint_quorums_document(pair: DisjointQuorums | None) -> dict[str, Any] | 
 # A deployment
 
 
+def fraction_text(number: Fraction) -> str:
+    """Like `str`, which refuses integers of more than 4,300 digits."""
+    return f"{Decimal(number.numerator)}/{Decimal(number.denominator)}".removesuffix("/1")
+
+
 def deployment_report(result: DeploymentResult) -> ProofReport:
     split = result.counterexample
     breaks_raft = split is not None and split.overlap.first == "election"
@@ -158,7 +163,7 @@ def deployment_report(result: DeploymentResult) -> ProofReport:
             for loss, failures in result.failures.items()
         ],
         resilience=result.resilience,
-        availability={name: {"exact": str(p), "about": float(p)} for name, p in result.availability.items()},
+        availability={name: {"exact": fraction_text(p), "about": float(p)} for name, p in result.availability.items()},
         assumptions=result.assumptions,
         demonstration=shown and shown.command,
     )
@@ -290,7 +295,7 @@ def plan_headline(result: PlanResult) -> str:
     if result.plan:
         return f"PROVED: the plan '{result.plan.name}' is safe, and {goal} at every step."
     if result.verdict == "inconclusive":
-        return "INCONCLUSIVE: there are too many orders for the search. None of those that were tried works."
+        return f"INCONCLUSIVE: no plan was found, but there may be one: {result.why}."
     return f"REFUTED: there is no safe plan that {goal} at every step."
 
 

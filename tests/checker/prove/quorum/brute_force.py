@@ -60,18 +60,16 @@ class Case(NamedTuple):
     deployment: Deployment
     quorums: dict[str, Test]
 
+    def works(self, kind: str, chosen: Set) -> bool:
+        return self.quorums[kind](chosen) and bool(chosen - {*self.deployment.witnesses, *self.deployment.learners})
+
     def can(self, ability: str, lost: Set) -> bool:
         everyone = frozenset(self.deployment.servers)
         with_data = everyone - {*self.deployment.witnesses}
-        leaders = with_data - {*self.deployment.learners}
-
-        def works(kind: str, chosen: Set) -> bool:
-            return self.quorums[kind](chosen) and bool(chosen & leaders)
-
         if ability == "keep all writes":
             kind = "write" if "write" in self.quorums else "commit"
-            return all(chosen & with_data - lost for chosen in subsets(everyone) if works(kind, chosen))
-        return works("election" if ability == "elect" else ability, everyone - lost)
+            return all(chosen & with_data - lost for chosen in subsets(everyone) if self.works(kind, chosen))
+        return self.works("election" if ability == "elect" else ability, everyone - lost)
 
     def failures(self, loss: Loss) -> Iterator[tuple[int, Set]]:
         """Yield the number of causes and the lost servers."""

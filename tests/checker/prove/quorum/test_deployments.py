@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from fractions import Fraction
+from functools import partial
 from itertools import pairwise, permutations, product
 from random import Random
 from typing import Any
@@ -61,7 +62,8 @@ def test_a_system_its_text_and_its_dual(tree: Tree) -> None:
 
 @given(cases())
 def test_overlaps(case: Case) -> None:
-    deployment, quorums = case
+    deployment = case.deployment
+    quorums = {kind: partial(case.works, kind) for kind in case.quorums}
     result = check_deployment(deployment)
     is_safe = all(
         overlap(quorums[a], quorums[b], deployment.servers, deployment.witnesses if a == "read" else ())
@@ -187,12 +189,14 @@ def test_an_order_that_neither_adds_nor_removes_first() -> None:
     assert (result.plan.name, result.plan.stages[0].step) == ("another order", "add s7")
 
 
-def test_a_change_of_named_quorums_needs_joint_consensus() -> None:
+def test_a_change_of_named_quorums_needs_steps_in_between() -> None:
     result = plan_change(Deployment(rule=majority_of(*"abc")), Deployment(rule="majority(d, b, c)"))
-    in_one_step, joint = result.plans
+    in_one_step, add_first, _ = result.plans
     assert in_one_step.flaw is not None
     assert "are disjoint" in in_one_step.flaw.text
-    assert (result.verdict, joint.flaw) == ("proved", None)
+    assert (result.verdict, add_first.flaw) == ("proved", None)
+    result = plan_change(Deployment(rule="all(a, any(b, c))"), Deployment(rule="all(d, any(e, f))"))
+    assert [(plan.name, not plan.flaw) for plan in result.plans] == [("in one step", False), ("joint consensus", True)]
 
 
 def placements(servers: int, zones: int) -> Iterator[dict[str, tuple[str, ...]]]:
