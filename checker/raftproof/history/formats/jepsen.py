@@ -64,6 +64,9 @@ START_OF_ITEM = re.compile(r"[^\s,]")
 READS = frozenset({"read", "get", "dequeue", "drain"})
 """Functions whose completion has its result in :value."""
 
+WITH_VALUES = frozenset({"write", "put", "append", "cas", "add", "enqueue", "transfer"})
+"""Functions whose request has a value."""
+
 FIELDS = frozenset({"process", "type", "f", "key", "value", "result", "error", "time", "index", "final?"})
 """The keys of an event that matter."""
 
@@ -204,7 +207,7 @@ def events_of(lines: Lines, history: ClientHistory, items: Iterable[Located]) ->
     require_processes(lines, history, events)
     if events and all(event.type != "invoke" for event in events):
         history.assumptions.append("there are only completions, so an operation began when its process was free")
-        events = list(with_invocations(events))
+        events = list(with_invocations(lines, events))
     has_keys = are_independent(events) if history.independent is None else history.independent
     if has_keys:
         history.assumptions.append("values are pairs [key value] (otherwise give --no-independent)")
@@ -232,16 +235,29 @@ def require_processes(lines: Lines, history: ClientHistory, events: Sequence[Cli
         event.process = 0
 
 
-def with_invocations(completions: Sequence[ClientEvent]) -> Iterator[ClientEvent]:
-    """Add each invocation as early as it can have been. So no order in real time is invented."""
-    requests: dict[Hashable, deque[ClientEvent]] = {}
+def with_invocations(lines: Lines, completions: Sequence[ClientEvent]) -> Iterator[ClientEvent]:
+    """Add each invocation as early as it can have been. So no order in real time is invented.
+
+    Only a final read is known to have begun late. Raises FormatError if a completion does not show its request.
+    """
+    start = min((event.time for event in completions if event.time is not None), default=None)
+    following: dict[Hashable, deque[ClientEvent]] = {}
     for event in completions:
-        requests.setdefault(event.process, deque()).append(replace(event, type="invoke", time=None))
-    yield from (waiting.popleft() for waiting in requests.values())
+        lacks_value = event.value is None or name_of(event.value) in ("timed-out", "timeout")
+        if event.type == "info" and lacks_value and event.function in WITH_VALUES:
+            raise lines.error(f"expected the :value of this {event.function}: there is no invocation", event.line)
+        following.setdefault(event.process, deque()).append(event)
+    yield from (replace(first, type="invoke", time=start) for first, *_ in following.values() if not first.is_final)
     for event in completions:
+        if event.is_final:
+            yield replace(event, type="invoke")
         yield event
-        if requests[event.process]:
-            yield requests[event.process].popleft()
+        rest = following[event.process]
+        rest.popleft()
+        if rest and None not in (event.time, rest[0].time) and rest[0].time < event.time:  # type: ignore[operator]
+            raise lines.error("the :time of this process goes back: sort the events by :time", rest[0].line)
+        if rest and not rest[0].is_final:
+            yield replace(rest[0], type="invoke", time=event.time)
 
 
 def read_key_value_log(lines: Lines, history: ClientHistory) -> Iterator[ClientEvent]:

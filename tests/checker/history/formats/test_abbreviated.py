@@ -97,3 +97,53 @@ def test_a_plain_line_means_the_same_as_token_by_token(pieces: list[str]) -> Non
     for line in ("{" + "".join(pieces) + "}", "{:value [" + " ".join(pieces) + "]}"):
         if found := plain_map(line):
             assert repr(sorted(to_hashable(found).pairs, key=repr)) == repr(sorted(edn_value(line).pairs, key=repr))
+
+
+def completions(tmp_path: Path, *events: str) -> Path:
+    """Write events such as "0 ok :value 1", with the process and the type first."""
+    lines = ("{{:process {} :type :{} {}}}\n".format(*event.split(" ", 2)) for event in events)
+    (tmp_path / "history.edn").write_text("".join(lines), encoding="utf-8")
+    return tmp_path / "history.edn"
+
+
+@pytest.mark.parametrize(
+    ("anomaly", "steps"),
+    [
+        ("duplicate-elements", ["info [:append :x 1]", "ok [:r :x [1 1]]"]),
+        ("duplicate-elements", ["fail [:append :x 1]", "ok [:r :x [1 1]]"]),
+        ("incompatible-order", ["info [:append :x 1] [:append :x 2]", "ok [:r :x [2 1]]"]),
+        ("incompatible-order", ["info [:append :x 1]", "ok [:append :x 2]", "ok [:r :x [1 2]]", "ok [:r :x [2 1]]"]),
+        (None, ["info [:append :x 1]", "ok [:append :x 2]", "ok [:r :x [1 2]]", "ok [:r :x [2]]"]),
+    ],
+)
+def test_even_a_dirty_read_must_be_possible(tmp_path: Path, anomaly: str | None, steps: list[str]) -> None:
+    events = ("{} {} :value [{}]".format(process, *each.split(" ", 1)) for process, each in enumerate(steps))
+    judgement = judge_history(completions(tmp_path, *events), model="list-append", consistency="read-uncommitted")
+    assert judgement.verdict == ("reject" if anomaly else "accept")
+    assert (judgement.anomaly and judgement.anomaly.name) == anomaly
+
+
+@pytest.mark.parametrize(
+    ("model", "events"),
+    [
+        ("counter", ["0 ok :f :add :value 5", "1 ok :f :read :value 0 :final? true"]),
+        ("counter", ["1 ok :f :read :value 0 :final? true", "0 ok :f :add :value 5"]),
+        ("set", ["0 ok :f :add :value 5", "1 ok :f :read :value [] :final? true"]),
+        ("set", ["0 info :f :add :value 5", "1 ok :f :read :value [5]", "2 ok :f :read :value [] :final? true"]),
+    ],
+)
+def test_a_final_read_loses_nothing(tmp_path: Path, model: str, events: list[str]) -> None:
+    assert judge_history(completions(tmp_path, *events), model=model, consistency="final-reads").verdict == "reject"
+
+
+@pytest.mark.parametrize(
+    ("second", "error"),
+    [
+        ("1 info :f :write :error :timeout", "expected the :value of this write"),
+        ("1 info :f :write :value :timed-out", "expected the :value of this write"),
+        ("0 ok :f :write :value 2 :time 5", "the :time of this process goes back"),
+    ],
+)
+def test_completions_must_show_their_requests_and_their_order(tmp_path: Path, second: str, error: str) -> None:
+    with pytest.raises(FormatError, match=error):
+        judge_history(completions(tmp_path, "0 ok :f :write :value 1 :time 10", second))

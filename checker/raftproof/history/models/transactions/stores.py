@@ -2,7 +2,8 @@
 
 from collections.abc import Collection, Hashable, Iterator, Sequence
 from copy import copy
-from itertools import groupby
+from graphlib import CycleError, TopologicalSorter
+from itertools import chain, groupby, pairwise
 from typing import Any, NamedTuple
 
 from raftproof.errors import FormatError
@@ -106,6 +107,28 @@ class KeyAnomaly(NamedTuple):
     transactions: tuple[int, ...]
 
 
+def impossible_reads(reads: Sequence[Read], versions: Versions) -> Iterator[KeyAnomaly]:
+    """Yield the anomalies of reads that no failure explains: even an aborted value is written once, at one time."""
+    if not reads:
+        return
+    order: TopologicalSorter[Hashable] = TopologicalSorter()
+    shown_by: dict[tuple[Hashable, Hashable], int] = {}
+    for reader, elements, own in reads:
+        items = distinct_items(elements + own)
+        if len(set(items)) < len(items):
+            yield KeyAnomaly("duplicate-elements", "an element occurs twice", (reader,))
+        shown_by |= dict.fromkeys(pairwise(items), reader)
+    for writer, values in versions.writes.items():
+        shown_by |= dict.fromkeys(pairwise(distinct_items(tuple(values))), writer)
+    for earlier, later in shown_by:
+        order.add(later, earlier)
+    try:
+        order.prepare()
+    except CycleError as error:
+        shown = tuple(dict.fromkeys(shown_by[pair] for pair in pairwise(error.args[1])))
+        yield KeyAnomaly("incompatible-order", "the elements are not in one order", shown)
+
+
 class ReadWriteRegister(MultiRegister):
     """Registers with `txn` [[:w key value] [:r key nil] ...], for an isolation level."""
 
@@ -147,9 +170,10 @@ class ReadWriteRegister(MultiRegister):
                     reason = f"a read of key {short_text(key)} contradicts earlier steps of its own transaction"
                     yield Anomaly("internal", reason, (call,))
         for versions in keys.values():
-            if level == READ_UNCOMMITTED:
+            dirty_reads = versions.reads if level == READ_UNCOMMITTED else []
+            if dirty_reads:
                 self._forget_uncommitted(versions, calls)
-            for found in self._find_writers(versions, level):
+            for found in chain(self._find_writers(versions, level), impossible_reads(dirty_reads, versions)):
                 reason = f"key {short_text(versions.key)}: {found.reason}"
                 yield Anomaly(found.name, reason, tuple(calls[number] for number in found.transactions))
         yield from self._cycles(calls, list(keys.values()), level, count)

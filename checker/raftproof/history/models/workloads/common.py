@@ -47,10 +47,6 @@ def answered(calls: Sequence[ClientCall], *functions: str) -> list[Any]:
     return [call for call in calls if call.operation.function in functions and call.completed is not None]
 
 
-def with_final_reads_only(calls: Sequence[ClientCall]) -> list[ClientCall]:
-    return [call for call in calls if call.is_final or call.operation.function != "read"]
-
-
 def by_key(history: ClientHistory) -> Iterable[list[ClientCall]]:
     """Return the operations of each key in the order of their invocations, including the failed ones."""
     groups: dict[Hashable, list[ClientCall]] = {}

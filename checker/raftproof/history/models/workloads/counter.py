@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from raftproof.history.events import UNKNOWN, Operation
 from raftproof.history.models.base import FINAL_READS, Anomaly, StepCounter, require
-from raftproof.history.models.workloads.common import Workload, in_order_of_events, with_final_reads_only
+from raftproof.history.models.workloads.common import Workload, answered, in_order_of_events
 
 FREE_INTERVALS = 100
 """Intervals of sums that do not count for the limit of a search: it stops exponential work, not long histories."""
@@ -45,11 +45,14 @@ class Counter(Workload):
 
     def anomalies(self, calls: Sequence[Any], consistency: str, count: StepCounter) -> Iterator[Anomaly]:
         """A read has all additions that completed before it, and some of the others that began before its end."""
+        if consistency == FINAL_READS:
+            yield from self._wrong_final_reads(calls, count)
+            return
         completed_sum = self.first
         unknown_sums = [(0, 0)]  # of the additions that never complete
         open_additions: dict[int, int] = {}  # the amounts of the others, by the number of the operation
         open_reads: dict[int, OpenRead] = {}
-        for position, call in in_order_of_events(with_final_reads_only(calls) if consistency == FINAL_READS else calls):
+        for position, call in in_order_of_events(calls):
             is_addition = call.operation.function == "add"
             amount = call.operation.value
             if call.completed is None:
@@ -67,6 +70,15 @@ class Counter(Workload):
                 read = open_reads.pop(call.number)
                 optional = with_optional(unknown_sums, read.concurrent, count)
                 yield from wrong_sum(call, shifted(optional, read.completed_sum))
+
+    def _wrong_final_reads(self, calls: Sequence[Any], count: StepCounter) -> Iterator[Anomaly]:
+        """As in Maelstrom, time does not count: a final read has all acknowledged additions."""
+        additions = [call for call in calls if call.operation.function == "add"]
+        known = self.first + sum(call.operation.value for call in additions if call.completed is not None)
+        unknown = [call.operation.value for call in additions if call.completed is None]
+        possible = with_optional([(known, known)], unknown, count)
+        for read in answered(calls, "read"):
+            yield from wrong_sum(read, possible) if read.is_final else ()
 
 
 def wrong_sum(read: Any, possible: Sequence[Interval]) -> Iterator[Anomaly]:

@@ -6,7 +6,7 @@ before the first read that has its element. The history is linearizable exactly 
 
 from collections import Counter as Multiset
 from collections.abc import Hashable, Iterator, Mapping, Sequence
-from itertools import groupby
+from itertools import chain, groupby
 from typing import Any
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientHistory, Operation
@@ -66,8 +66,8 @@ class GrowingSet(Workload):
             if call.operation.function == "add":
                 adds.setdefault(distinct(call.operation.value), []).append(call)
         if consistency == FINAL_READS:
-            for read in reads:
-                yield from self._disorder([read], adds) if read.is_final else ()
+            for read in (read for read in reads if read.is_final):
+                yield from chain(self._disorder([read], adds), read_then_lost(reads, read))
             return
         if consistency == INVARIANTS and reads:
             *earlier_reads, last_read = reads
