@@ -4,7 +4,7 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from raftproof.errors import ModelError
-from raftproof.model.process import Step, Value
+from raftproof.model.process import DEFER, Step, Value
 from raftproof.model.system import System
 
 Action = Callable[[Any], Value | None]
@@ -33,8 +33,11 @@ class SharedVariables:
         after = vars(self.actions)[input](state)
         if after is None:
             return None
-        if isinstance(after, bool) and not isinstance(state, bool):  # from `return guard and next_state`
-            raise TypeError(f"the action returned {after}: expected the next state, or None if it is not enabled")
+        is_guard = isinstance(after, bool) and not isinstance(state, bool)  # from `return guard and next_state`
+        if is_guard or after is DEFER or isinstance(after, Step):
+            raise ModelError(
+                f"the action {input} returned {after}: expected the next state, or None if it is not enabled"
+            )
         return Step(after)
 
 

@@ -3,7 +3,7 @@
 import sys
 import traceback
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, redirect_stdout
 from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
@@ -46,8 +46,12 @@ def load_model(argument: str) -> ModelFile:
             raise unknown_name(f"system in {file}:", name, systems, f"expected {file}:{systems[0]}")
         raise FormatError(file, 0, f"expected {name} = System([...]), or {name} = shared_variables(initial, actions)")
     properties = variables.get("PROPERTIES")
-    if not (isinstance(properties, list | tuple) and all(isinstance(each, Property) for each in properties)):
+    is_list = isinstance(properties, list | tuple)
+    if not (is_list and properties and all(isinstance(each, Property) for each in properties)):
         raise FormatError(file, 0, "expected a list of properties, such as PROPERTIES = [always(name, predicate)]")
+    for each in properties:
+        if each.over == "pair" and len(system.processes) < 2:
+            raise FormatError(file, 0, f"{each.name} is over pairs, but there is only one process: it says nothing")
     return ModelFile(Path(file), system, tuple(properties))
 
 
@@ -62,7 +66,8 @@ def _executed(path: Path) -> ModuleType:
         sys.path.append(str(resolved.parent))  # for the modules beside it
     try:
         # Not by `import`: its cached bytecode would miss an edit within the same second.
-        exec(compile(resolved.read_bytes(), resolved, "exec", dont_inherit=True), vars(module))
+        with redirect_stdout(sys.stderr):  # stdout is the report's, and may be JSON
+            exec(compile(resolved.read_bytes(), resolved, "exec", dont_inherit=True), vars(module))
     except SyntaxError as error:
         raise FormatError(error.filename or str(path), error.lineno or 0, f"SyntaxError: {error.msg}") from error
     except (Exception, SystemExit) as error:
@@ -85,7 +90,10 @@ def blaming(model: ModelFile) -> Iterator[None]:
 
 
 def _located(error: BaseException, path: Path) -> FormatError:
-    """Return an exception with its last line in a file; line 0 if it has none there."""
-    frames = traceback.walk_tb(error.__traceback__)
-    lines = [line for frame, line in frames if frame.f_code.co_filename == str(path.resolve())]
-    return FormatError(str(path), lines[-1] if lines else 0, f"{type(error).__name__}: {error}")
+    """Return an exception with its last line in a file, or else in a module beside it; line 0 if it has none there."""
+    text = f"{type(error).__name__}: {error}"
+    places = [(Path(frame.f_code.co_filename), line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    own = [(path, line) for file, line in places if file == path.resolve()]
+    beside = [(file, line) for file, line in places[1:] if file.parent == path.resolve().parent]
+    file, line = (own or beside or [(path, 0)])[-1]
+    return FormatError(str(file), line, text)

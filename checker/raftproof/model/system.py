@@ -1,8 +1,10 @@
 """A system: processes, a network between them, and a scenario that limits them."""
 
 import enum
+import inspect
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Final, NamedTuple, NoReturn, Protocol
 
@@ -45,6 +47,9 @@ class Envelope(NamedTuple):
         """The receiver and the sender. A FIFO network has one queue for each link."""
         return self.to, self.sender
 
+
+METHODS = {"initial": ("pid",), "inputs": ("state",), "step": ("state", "input")}
+"""Those of a process, with their parameters."""
 
 UNHASHABLE = "which is not hashable: use tuples, frozensets and frozen dataclasses, not lists, sets and dicts"
 
@@ -219,14 +224,25 @@ class System:
         for pid, process in enumerate(self.processes):
             if isinstance(process, type):
                 raise ModelError(f"process {pid} is a class: expected an object, such as {process.__name__}()")
-            for method in ("initial", "inputs", "step"):
-                if not hasattr(process, method):
-                    raise ModelError(f"process {pid} ({type(process).__name__}) has no method {method}")
+            for method, parameters in METHODS.items():
+                require_method(f"process {pid}", process, method, parameters)
             refuse_discarded_steps(process)
         if isinstance(self.scenario, type):
             raise ModelError(f"the scenario is a class: expected an object, such as {self.scenario.__name__}()")
-        if self.scenario is not None and self.scenario.initial is None:
-            raise ModelError("a scenario's ghost cannot be None; begin with () instead")
+        if self.scenario is not None:
+            require_method("the scenario", self.scenario, "observe", ("ghost", "pid", "before", "input", "step"))
+            if self.scenario.initial is None:
+                raise ModelError("a scenario's ghost cannot be None; begin with () instead")
         if not isinstance(self.network, Network):
             names = ", ".join(f"Network.{each.name}" for each in Network)
             raise ModelError(f"network must be one of {names}, not {self.network!r}")
+
+
+def require_method(owner: str, value: object, name: str, parameters: Sequence[str]) -> None:
+    if not hasattr(value, name):
+        raise ModelError(f"{owner} ({type(value).__name__}) has no method {name}")
+    try:
+        with suppress(ValueError):  # a built-in function has no signature
+            inspect.signature(getattr(value, name)).bind(*parameters)
+    except TypeError:
+        raise ModelError(f"invalid method of {owner}: expected {name}(self, {', '.join(parameters)})") from None

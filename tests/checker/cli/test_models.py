@@ -25,13 +25,13 @@ PROPERTIES = [always("On the dial", lambda hour: hour < 12)]
 """
 
 FAILING_START = """\
-from raftproof import System
+from raftproof import System, always
 
 class Broken:
     initial = inputs = step = lambda *_: {}["key"]
 
 SYSTEM = System([Broken()])
-PROPERTIES = []
+PROPERTIES = [always("True", bool)]
 """
 
 
@@ -53,6 +53,28 @@ def test_lines_that_never_ran_are_listed(tmp_path: Path, capsys: pytest.CaptureF
     (tmp_path / "queue.py").write_text(CLOCK, encoding="utf-8")
     assert main(["check", str(tmp_path / "queue.py")]) == 0
     assert "3 of 4 statements ran; never these lines of queue.py: 5\n" in capsys.readouterr().out
+
+
+def test_a_function_that_is_never_called_is_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    actions = '{"tick": lambda hour: tick(hour) if hour > 20 else (hour + 1) % 12}'
+    (tmp_path / "model.py").write_text(CLOCK.replace('{"tick": tick}', actions) + "print(1)", encoding="utf-8")
+    assert main(["check", str(tmp_path / "model.py"), "--json", "-"]) == 0
+    assert json.loads(capsys.readouterr().out)["coverage"]["missing_lines"] == [4, 5, 6, 8]
+
+
+@pytest.mark.parametrize("result", ["Step(12)", "DEFER", "hour > 12 and 1"])
+def test_an_action_must_return_a_state(result: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    source = CLOCK.replace("hour + 1", result).replace("import always", "import DEFER, Step, always")
+    (tmp_path / "model.py").write_text(source, encoding="utf-8")
+    assert main(["check", str(tmp_path / "model.py")]) == 2
+    assert "the action tick returned" in capsys.readouterr().err
+
+
+def test_a_module_beside_the_model_is_blamed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    (tmp_path / "broken_process.py").write_text(FAILING_START, encoding="utf-8")
+    (tmp_path / "model.py").write_text("from broken_process import SYSTEM, PROPERTIES", encoding="utf-8")
+    assert main(["check", str(tmp_path / "model.py")]) == 2
+    assert "broken_process.py, line 4: KeyError" in capsys.readouterr().err
 
 
 def test_a_limit_is_no_pass() -> None:
@@ -80,6 +102,9 @@ def test_the_explorer_shows_a_model(tmp_path: Path) -> None:
         ("", ["model.py"], "model.py: expected SYSTEM = System"),
         (CLOCK, ["model.py:SYSTEN"], "did you mean 'SYSTEM'?"),
         (CLOCK + "PROPERTIES = [1]", ["model.py"], "expected a list of properties"),
+        (CLOCK + "PROPERTIES = []", ["model.py"], "expected a list of properties"),
+        (CLOCK + "PROPERTIES = [always('P', lambda a, b: False, 'pair')]", ["model.py"], "only one process"),
+        (FAILING_START.replace("*_", "self"), ["model.py"], "expected initial(self, pid)"),
         (CLOCK, ["model.py", "--servers", "3"], "--servers cannot be combined with a model file"),
     ],
 )

@@ -1,7 +1,8 @@
 """`raftproof check`: explore every behaviour of small clusters."""
 
+import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext
+from contextlib import AbstractContextManager, nullcontext, redirect_stdout
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -213,7 +214,7 @@ def check_model(context: typer.Context, argument: str, options: CheckOptions) ->
     refuse_for_model(context, FOR_MODELS)
     model = load_model(argument)
     limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
-    with blaming(model), progress_on_stderr("check") as progress:
+    with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("check") as progress:
         result = engine.check(
             model.system,
             select_properties(model.properties, options.only),

@@ -1,5 +1,7 @@
 """`raftproof simulate`: random walks of clusters that are too large to explore."""
 
+import sys
+from contextlib import redirect_stdout
 from functools import partial
 from pathlib import Path
 from typing import Annotated, Any
@@ -112,7 +114,7 @@ def simulate_model(argument: str, only: list[str] | None, json: str | None, save
     if undecidable and not only:  # `simulate` refuses one that the user asks for
         typer.echo(f"simulate: only `raftproof check` can decide {', '.join(undecidable)}: left out", err=True)
         properties = [each for each in properties if each.name not in undecidable]
-    with blaming(model), progress_on_stderr("simulate", walk_progress) as progress:
+    with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
         result = engine.simulate(model.system, properties, progress=progress, **walks)
     print_report(model_report(model, result, save), json)
     return EXIT_CODES[result.verdict]

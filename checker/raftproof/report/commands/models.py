@@ -1,7 +1,8 @@
 """The report of `raftproof check` and `simulate` on a model of the user."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path
+from types import CodeType
 from typing import Any, NamedTuple
 
 from raftproof.engine import Result, Simulation
@@ -30,7 +31,7 @@ class ActionLabels(PlainLabels):
 
 
 class ModelCoverage(NamedTuple):
-    """The statements of the functions that processes call, without `raise` and NO_STEP, and those that never ran."""
+    """The statements of the functions that steps call or name, without `raise` and NO_STEP; those that never ran."""
 
     statements: int
     missing_lines: list[int]
@@ -59,9 +60,24 @@ def arcs_in(model: ModelFile, steps: Iterable[tuple[int, Value, Value]]) -> froz
 def coverage_in(model: ModelFile, arcs: Iterable[Arc]) -> ModelCoverage:
     taken = [(source, target) for _, source, target in arcs]
     reports = reports_of_functions(str(model.path.resolve()), taken, NO_STEP)
-    called = [report for name, report in reports.items() if name and report["executed_lines"]]
+    entered = {-source for source, _ in taken if source < 0}
+    functions = code_in(compile(model.path.read_bytes(), model.path, "exec"))
+    named = {name for code in functions if code.co_firstlineno in entered for name in code.co_names}
+    called = [
+        report
+        for name, report in reports.items()
+        if name and (report["executed_lines"] or name.rpartition(".")[2] in named)
+    ]
     missing = sorted(line for report in called for line in report["missing_lines"])
     return ModelCoverage(sum(report["summary"]["num_statements"] for report in called), missing)
+
+
+def code_in(code: CodeType) -> Iterator[CodeType]:
+    """Yield the code of all functions, lambdas and classes in some code."""
+    for constant in code.co_consts:
+        if isinstance(constant, CodeType):
+            yield constant
+            yield from code_in(constant)
 
 
 def model_report(model: ModelFile, result: Result | Simulation, folder: Path | None) -> ResultReport:
