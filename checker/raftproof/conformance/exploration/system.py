@@ -86,7 +86,12 @@ class LibraryObserver(Observer):
         notice = notice_of(
             self._steps.move_of(before, input), (), [before.state.view], Circumstances(leaves_a_trace=False)
         )
-        return self.update(history, replace(notice, requests=int(notice.command is not None))) is FORBID
+        notice = replace(notice, requests=int(notice.command is not None))
+        log = before.state.view.node.server.log
+        members = log.configuration_at(log.last_index)
+        if members is not None and members.outgoing:  # a heartbeat may have ended it, and such a one needs no bound
+            notice = replace(notice, heartbeats=0)
+        return self.update(history, notice) is FORBID
 
 
 class Renaming:

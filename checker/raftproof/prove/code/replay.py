@@ -286,7 +286,8 @@ def error_in_driver(replay: Replay) -> str:
 
 def blamed_place(replay: Replay) -> Place:
     """Return where the first changed rule has returned something else than Raft's; else the innermost handler."""
-    changed = [call for call in replay.calls if not call.place.function.startswith("Raft.")]
+    own = tuple(f"{cls.__name__}." for cls in Raft.__mro__)
+    changed = [call for call in replay.calls if not call.place.function.startswith(own)]
     handlers = [call for call in replay.calls if ".handle" in call.place.function]
     return next(
         chain(filter(partial(differs, replay.rules), changed), changed[::-1], handlers, replay.calls[::-1])

@@ -38,7 +38,9 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
     assert (result.verdict, result.states, result.symmetry) == ("holds", direct.states, symmetry)
 
 
-@pytest.mark.thorough(but=["half-rounded-down", "send-before", "overwrite", "read-locally", "garbage", "sticky"])
+@pytest.mark.thorough(
+    but=["half-rounded-down", "send-before", "overwrite", "read-locally", "garbage", "sticky", "leave-joint-early"]
+)
 @pytest.mark.parametrize("name", UNSAFE)
 def test_an_unsafe_mutant_is_violated(name: str) -> None:
     result = explored(ReferenceAdapter(MUTANTS[name].variant), MUTANTS[name].bounds)
