@@ -220,7 +220,7 @@ class Observer(NoticingScenario):
             requests=int(led and (command is not None or is_delivery(input, core.ForwardedRequest))),
             forwards=int(self._counts_forwards and command is not None and not led),
             read_rounds=int(led and (read is not None or is_delivery(input, core.ReadIndexRequest))),
-            heartbeats=int(isinstance(input, core.HeartbeatTimeout) and not self._ends_joint(was, server)),
+            heartbeats=int(isinstance(input, core.HeartbeatTimeout) and not self._ends_joint(was, step)),
             crashes=int(isinstance(input, Crash | CrashWithin)),
             compactions=int(isinstance(input, core.Compact)),
             transfers=int(isinstance(input, core.TransferLeadership)),
@@ -232,9 +232,14 @@ class Observer(NoticingScenario):
         )
         return None if noticed == NOTHING else noticed
 
-    def _ends_joint(self, before: core.ServerState, after: core.ServerState) -> bool:
-        """Whether a heartbeat timeout is part of a change, and so not limited: it has appended an entry."""
-        return self.bounds.joint and after.log.last_index > before.log.last_index
+    def _ends_joint(self, before: core.ServerState, step: Step) -> bool:
+        """Whether a heartbeat timeout is part of a change, and so not limited: it has appended an entry.
+
+        A leader's step without any effect counts, too: it stands for one that has raised, see `forbids`.
+        """
+        after: core.ServerState = step.state.server  # type: ignore[attr-defined]
+        is_missing = after is before and before.role is core.Role.LEADER and not (step.sends or step.outputs)
+        return self.bounds.joint and (is_missing or after.log.last_index > before.log.last_index)
 
     def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
         """A step without an effect stands for the missing one: the bounds forbid it least."""
