@@ -30,7 +30,7 @@ def judged(adapter: Adapter, effort: float = 0.02, sizes: tuple[int, ...] = (3,)
 
 
 @pytest.mark.thorough(but=["[sizes0"])
-@pytest.mark.parametrize(("sizes", "effort"), [((3,), 0.01), ((1,), 0.02), ((2,), 0.02), ((3, 4, 5), 0.2)])
+@pytest.mark.parametrize(("sizes", "effort"), [((3,), 0.01), ((1,), 0.02), ((2,), 0.1), ((3, 4, 5), 0.2)])
 def test_the_reference_is_accepted(sizes: tuple[int, ...], effort: float) -> None:
     judgement = judged(ReferenceAdapter(), effort, sizes)
     assert judgement.is_accepted, str(judgement)
