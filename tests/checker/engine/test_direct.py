@@ -94,9 +94,8 @@ def test_invalid_models_are_refused(actions: dict[str, Any], error: str) -> None
 
 
 def test_a_guard_is_not_taken_for_a_state() -> None:
-    found = check(shared_variables(5, {"down": lambda count: count > 4 and count - 1}), ANYTHING).counterexample
-    assert found
-    assert "expected the next state, or None" in str(found.error)
+    with pytest.raises(ModelError, match="the action down returned False: expected the next state, or None"):
+        check(shared_variables(5, {"down": lambda count: count > 4 and count - 1}), ANYTHING)
 
 
 def test_an_action_that_is_never_enabled_is_listed() -> None:
