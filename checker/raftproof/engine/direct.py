@@ -74,7 +74,7 @@ class DirectSearch:
         self.visited_all = True
 
     def _expand(self, before: Value, depth: int, reached: list[Value]) -> bool:
-        """Check the steps of a state, and add its new successors to `reached`. Return whether the search goes on."""
+        """Check the steps of a state, and add its new successors to `reached`. Return whether the search continues."""
         transitions = self.transitions
         for input in self.semantics.inputs(PID, before):
             step = self.semantics.step(PID, before, input)
@@ -98,7 +98,7 @@ class DirectSearch:
         return True
 
     def _add(self, state: Value, reached_by: tuple[Value, Value] | None, depth: int) -> bool:
-        """Check a new state. Return whether the search goes on."""
+        """Check a new state. Return whether the search continues."""
         if self.states == self._limits.max_states:
             self.limit = f"max_states={self._limits.max_states}"
             return False

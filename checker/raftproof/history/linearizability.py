@@ -17,7 +17,7 @@ These reductions keep it exact:
 - Open operations with the same request and result are interchangeable, so only the first to complete is tried.
 - If two configurations are equal except that one has used more operations of unknown outcome, it can do nothing that
   the other cannot. In the rounds, the other one is found first.
-- The model leaves out operations that nobody has seen, and gives those that were seen a deadline: `Model.simplified`.
+- The model leaves out operations that were never seen, and gives those that were a deadline: `Model.simplified`.
 
 Two shortcuts end a long search of a register: `unique_values`, and a read that is plainly stale.
 
@@ -47,13 +47,13 @@ FIRST_TURN_SIZE = 256
 """Configurations in the first turn of each part. Later turns double."""
 
 PRICE = 8
-"""In the greedy order, an operation of unknown outcome costs as much as so many completions."""
+"""In the greedy order, an operation of unknown outcome costs as much as this many completions."""
 
 DELAY = 16
-"""It waits for so many more, unless it makes an open operation possible at once."""
+"""It waits for this many more, unless it makes an open operation possible at once."""
 
 GREEDY_STEPS = 10_000
-"""After so many configurations without progress, the greedy order gets only every fourth."""
+"""After this many configurations without progress, the greedy order gets only every fourth."""
 
 MAX_FURTHEST = 64
 """Number of configurations at the furthest event that are kept for the report."""

@@ -14,7 +14,7 @@ from raftproof.history.models.base import Anomaly, StepCounter
 from raftproof.history.parts import HistoryPart
 
 PROCESSES_PER_STEP = 16
-"""A configuration counts once more for so many processes and parts, because it is that much larger."""
+"""A configuration counts once more for this many processes and parts, because it is that much larger."""
 
 
 class Progress(NamedTuple):

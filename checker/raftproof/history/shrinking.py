@@ -21,7 +21,7 @@ from raftproof.history.linearizability import SearchResult
 from raftproof.history.models.base import Model
 
 REQUESTS_PER_STEP = 32
-"""A configuration tries each request of unknown outcome, so it counts as a step for every so many of them."""
+"""A configuration tries each request of unknown outcome, so it counts as a step for each group of this size."""
 
 Numbers = frozenset[int]
 """A set of operations, by `ClientCall.number`."""

@@ -36,17 +36,21 @@ class Search:
         members: The possible members of sets.
         domains: For each sort, by its name, the values for which quantified facts are instantiated.
         limits: Further conditions. They must keep the lengths and indexes that matter within the domains.
+        effort: How many times RLIMIT the solver gets for an example.
     """
 
-    def __init__(self, members: Sequence[int], domains: Mapping[str, Sequence[Term]], limits: Iterable[Term]) -> None:
+    def __init__(
+        self, members: Sequence[int], domains: Mapping[str, Sequence[Term]], limits: Iterable[Term], effort: int = 1
+    ) -> None:
         self.members = members
+        self._rlimit = effort * RLIMIT
         name = z3.Var(0, FINITE_SET)
         self._has = any_of(*(all_of(z3.Var(1, INT) == each, IS_MEMBER(name, each)) for each in members))
         self._size = sum(if_else(IS_MEMBER(name, each), 1, 0) for each in members)
         self._domains = {name: list(map(as_z3, values)) for name, values in domains.items()}
         laws = [law for each in path.definitions.values() for law in (*each.laws, *each.example_laws)]
         facts = [instance for fact in (*path.facts, *laws, *limits) for instance in self._instances(as_z3(fact))]
-        self._solver = path.solver(rlimit=RLIMIT, mbqi=True)
+        self._solver = path.solver(rlimit=self._rlimit, mbqi=True)
         assert_all(self._solver, [self.finite(all_of(*facts)), self._extensionality()])
 
     def example(self, *conditions: Term, preferably: Sequence[Term] = ()) -> "Example | None":
@@ -57,7 +61,7 @@ class Search:
         if found and preferably:
             self._solver.set(rlimit=PREFERENCE_RLIMIT)
             found = self._preferred(preferably) or found
-            self._solver.set(rlimit=RLIMIT)
+            self._solver.set(rlimit=self._rlimit)
         self._solver.pop()
         return found
 

@@ -63,7 +63,7 @@ def _executed(path: Path) -> ModuleType:
     module.__file__ = str(resolved)
     sys.modules[MODULE] = module  # dataclasses look up their module
     if str(resolved.parent) not in sys.path:
-        sys.path.append(str(resolved.parent))  # for the modules beside it
+        sys.path.append(str(resolved.parent))  # for the modules in its folder
     try:
         # Not by `import`: its cached bytecode would miss an edit within the same second.
         with redirect_stdout(sys.stderr):  # stdout is the report's, and may be JSON
@@ -90,10 +90,10 @@ def blaming(model: ModelFile) -> Iterator[None]:
 
 
 def _located(error: BaseException, path: Path) -> FormatError:
-    """Return an exception with its last line in a file, or else in a module beside it; line 0 if it has none there."""
+    """Return an exception with its last line in a file, or else in a module next to it; line 0 if it has none there."""
     text = f"{type(error).__name__}: {error}"
     places = [(Path(frame.f_code.co_filename), line) for frame, line in traceback.walk_tb(error.__traceback__)]
     own = [(path, line) for file, line in places if file == path.resolve()]
-    beside = [(file, line) for file, line in places[1:] if file.parent == path.resolve().parent]
-    file, line = (own or beside or [(path, 0)])[-1]
+    nearby = [(file, line) for file, line in places[1:] if file.parent == path.resolve().parent]
+    file, line = (own or nearby or [(path, 0)])[-1]
     return FormatError(str(file), line, text)

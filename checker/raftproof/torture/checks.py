@@ -18,6 +18,10 @@ from raftproof.torture.workload import CompletedOperation, HistoryRecorder
 
 POLL_INTERVAL_S = 0.05
 
+MIN_CONFIGURATIONS = 100_000
+CONFIGURATIONS_PER_EVENT = 100
+"""The limit of the search for a linearization is this for each event, and at least MIN_CONFIGURATIONS."""
+
 T = TypeVar("T")
 
 
@@ -54,6 +58,7 @@ def judge_files(folder: Path, changes: Changes | None = None) -> Iterator[Findin
     """Judge the trace of the servers, then the history of the clients, in a folder.
 
     After an outage, many writes that have timed out take effect at once. The store's `changes` tell their order.
+    If a faulty store fits no order, there can be too many to try. Then the history is inconclusive.
     """
     try:
         trace = judge_trace(folder / TRACE_FILE)
@@ -62,7 +67,9 @@ def judge_files(folder: Path, changes: Changes | None = None) -> Iterator[Findin
     else:
         if not trace.is_accepted:
             yield Finding("trace", str(trace), trace.verdict == "inconclusive")
-    history = judge_history(folder / HISTORY_FILE, format="json", model=Etcd(likely_changes=changes))
+    file = folder / HISTORY_FILE
+    limit = max(MIN_CONFIGURATIONS, CONFIGURATIONS_PER_EVENT * file.read_bytes().count(b"\n"))
+    history = judge_history(file, format="json", model=Etcd(likely_changes=changes), max_configurations=limit)
     if not history.is_accepted:
         yield Finding("history", str(history), history.verdict == "inconclusive")
 
@@ -76,7 +83,7 @@ def changes_of(replicas: Sequence[Replica]) -> Changes | None:
 
 
 def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Iterator[Finding]:
-    """Yield the differences between the servers' replicas after a run, then the lost writes and wrong reads."""
+    """Yield the differences between the servers' replicas after a run, then the wrong writes and reads."""
     compared: dict[str, Sequence[object]] = {
         "hashes of the stores": [replica.machine.store.hash() for replica in replicas],
         "revisions": [replica.machine.store.revision for replica in replicas],
@@ -88,6 +95,7 @@ def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Ite
     if replicas:
         store = max(replicas, key=lambda replica: replica.applied_index).machine.store
         yield from missing_writes(history.successful, store)
+        yield from repeated_writes(store)
         yield from wrong_reads(history, store)
 
 
@@ -102,6 +110,17 @@ def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> 
             subject = f"line {write.line} of the history: write of {written} at revision {write.revision}"
             yield Finding("acknowledged writes", f"{subject} was acknowledged; the store has: {stored or 'nothing'}")
             return
+
+
+def repeated_writes(store: Store) -> Iterator[Finding]:
+    """Yield the first request that has taken effect twice. Clients never send a value again."""
+    first_revisions: dict[str, int] = {}
+    for revision in range(2, store.revision + 1):
+        for key, value in changes_at(store, revision).items():
+            if value is not None and (first := first_revisions.setdefault(value, revision)) != revision:
+                subject = f"{key} = {value} was requested once"
+                yield Finding("repeated writes", f"{subject}, and written at revisions {first} and {revision}")
+                return
 
 
 def changes_at(store: Store, revision: int) -> dict[str, str | None]:

@@ -18,7 +18,7 @@ CAUGHT = {
     "forgets-vote": (3, "trace"),
     "confirms-reads-at-once": (3, "history"),
     "answers-reads-before-apply": (3, "history"),
-    "repeats-under-new-number": (3, "history"),
+    "repeats-under-new-number": (3, "repeated writes"),
     "acknowledges-proposals": (3, "acknowledged writes"),
     "applies-before-sync": (1, "acknowledged writes"),
     "keeps-store-at-snapshot": (3, "stores"),
@@ -83,13 +83,23 @@ def test_fewer_faults_are_the_first_ones() -> None:
 @pytest.mark.parametrize("name", CAUGHT)
 def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
+    monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 10_000)
     servers, judge = CAUGHT[name]
     first = FIRST_SEEDS.get(name, 1)
     for seed in range(first, first + RUNS):
         run = torture(Plan(seed, servers, mutant_named(name)), tmp_path)
-        if judge in {finding.check for finding in run.findings}:
+        if judge in {finding.check for finding in run.findings if not finding.is_inconclusive}:
             return
     pytest.fail(f"not found in {RUNS} runs")
+
+
+def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """This store repeats writes, and 22 of them have timed out. Without a limit, the search fills the memory."""
+    monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 2_000)
+    monkeypatch.setattr("raftproof.torture.checks.CONFIGURATIONS_PER_EVENT", 0)
+    run = torture(Plan(1, 3, mutant_named("forgets-sessions-at-snapshot")), tmp_path)
+    assert [finding.is_inconclusive for finding in run.findings if finding.check == "history"] == [True]
+    assert run.verdict == "violated"
 
 
 def test_every_mutant_of_the_driver_is_caught_somewhere() -> None:

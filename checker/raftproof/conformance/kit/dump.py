@@ -72,9 +72,13 @@ class Dumper:
         return self._known[value]
 
     def _parts(self, value: Any) -> Any:
-        if type(value) in (list, tuple, deque, set, frozenset, dict):
-            return self._content(value)
         owner = type(value).__name__
+        if type(value) is list:
+            return self._content(value)
+        if type(value) is deque:
+            return [f"<deque, maxlen={value.maxlen}>", self._content(value)]
+        if type(value) in (tuple, set, frozenset, dict):
+            return [f"<{owner}>", self._content(value)]
         parts = {owner: self._content(value)}
         for name, field in fields_of(value).items():
             if not self.is_left_out(type(value), name):

@@ -30,11 +30,15 @@ from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, c
 
 
 class Size(NamedTuple):
-    """The limits of an example: server ids, and entries after a snapshot. Only if `is_far` may that be at any index."""
+    """The limits of an example: server ids, and entries after a snapshot. Only if `is_far` may that be at any index.
+
+    `effort` multiplies the resources that the solver gets.
+    """
 
     ids: int
     entries: int
     is_far: bool = False
+    effort: int = 1
 
     @property
     def base(self) -> Term:
@@ -46,7 +50,7 @@ class Size(NamedTuple):
         return [self.base + offset for offset in range(self.entries + 2)]
 
 
-SIZES = (Size(3, 3), Size(5, 3), Size(2, 7), Size(3, 3, is_far=True), Size(11, 1), Size(2, 2), Size(3, 1))
+SIZES = (Size(3, 3), Size(5, 3), Size(2, 7, effort=4), Size(3, 3, is_far=True), Size(11, 1), Size(2, 2), Size(3, 1))
 """Are tried in this order. The last two are for paths on which the solver reaches its limit with the others."""
 MAX_READS = 2
 MAX_LINES = 1_000_000
@@ -170,7 +174,7 @@ def search_for(seen: SymbolicStep, size: Size) -> Search:
         *(any_of(spec.changed_at(e) == 0, spec.changed_at(e) >= base) for e in entries),
         *(spec.value(formula, m=RECEIVED) for formula in (lemmas.OF_TERMS | lemmas.FOR_EXAMPLES).values()),
     ]
-    return Search(range(size.ids), domains, limits)
+    return Search(range(size.ids), domains, limits, size.effort)
 
 
 def entries_of(size: Size) -> list[Term]:

@@ -13,7 +13,7 @@ from raftproof.torture.runs import Plan, TortureRun, verdict_of_runs
 CHECKS = (
     "the clients' history: linearizable, revisions included (raftproof judge history, model etcd)",
     "the servers' trace: the specification allows every step (raftproof judge trace)",
-    "every acknowledged write is in the store at the end, at the revision of its response",
+    "every acknowledged write is in the store at the end, at the revision of its response; none is repeated",
     "every read, also a serializable one, returned the data of the revision in its response",
     "after the last fault: writes succeed on all servers, leases expire, all servers have equal stores",
     "watches: every change of the server's store arrives once, in order (simulated runs only)",

@@ -4,7 +4,6 @@ States are read by reflection, not by `snapshot`: a snapshot that lacks a field 
 """
 
 import json
-from collections import deque
 from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import suppress
 from itertools import chain
@@ -31,25 +30,16 @@ class Outcome(NamedTuple):
     state: bytes
 
 
-class TypedDumper(Dumper):
-    """Also tells a list from other containers with the same items: `restore` easily returns one for the other."""
-
-    def _parts(self, value: Any) -> Any:
-        parts = super()._parts(value)
-        if type(value) is deque:
-            return [f"<deque, maxlen={value.maxlen}>", *parts]
-        return [f"<{type(value).__name__}>", *parts] if type(value) in (tuple, set, frozenset, dict) else parts
-
-    def class_attributes(self, machine: object) -> dict[str, bytes]:
-        """Return the data in the classes of a machine, as far as it can be read."""
-        attributes = {}
-        for cls in type(machine).__mro__[:-1]:
-            for name, value in vars(cls).items():
-                is_data = not (name.startswith("__") or callable(value) or hasattr(value, "__get__"))
-                if is_data and not self.is_left_out(type(machine), name):
-                    with suppress(TypeError):
-                        attributes[f"{cls.__name__}.{name}"] = self.text(value)
-        return attributes
+def class_attributes(machine: object, dumper: Dumper) -> dict[str, bytes]:
+    """Return the data in the classes of a machine, as far as it can be read."""
+    attributes = {}
+    for cls in type(machine).__mro__[:-1]:
+        for name, value in vars(cls).items():
+            is_data = not (name.startswith("__") or callable(value) or hasattr(value, "__get__"))
+            if is_data and not dumper.is_left_out(type(machine), name):
+                with suppress(TypeError):
+                    attributes[f"{cls.__name__}.{name}"] = dumper.text(value)
+    return attributes
 
 
 class Ledger:
@@ -60,10 +50,10 @@ class Ledger:
         self.finding: Finding | None = None
         self.found_after: int | None = None
         self.restores = 0
-        self._dumper = TypedDumper(left_out)
+        self._dumper = Dumper(left_out)
         self._invariant = invariant
         machine = Replica(new_machine).machine
-        self._class_attributes = self._dumper.class_attributes(machine)
+        self._class_attributes = class_attributes(machine, self._dumper)
         self.outcomes = [Outcome(b"", "the start", b"null", self.dump(machine))]
 
     def dump(self, value: object) -> bytes:
@@ -100,7 +90,7 @@ class Ledger:
             self.report(check, count, difference("the state", self.outcomes[count].state, state, where))
 
     def _check_class(self, count: int, machine: object) -> None:
-        for name, value in self._dumper.class_attributes(machine).items():
+        for name, value in class_attributes(machine, self._dumper).items():
             if value != self._class_attributes.get(name):
                 self.report("state in the class", count, f"{name} has changed: create it in __init__")
 
