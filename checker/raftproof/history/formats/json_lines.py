@@ -40,6 +40,7 @@ class JsonEvent(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     )
     revision: Annotated[int | None, Meta(description="For ok: the store's revision in the response.")] = None
     serializable: Annotated[bool, Meta(description="For the invocation of a read that may return old data.")] = False
+    final: Annotated[bool, Meta(description="For a read after the store had time to converge.")] = False
     time: Annotated[float | None, Meta(description="The time in any unit; it must not decrease.")] = None
     error: Annotated[Any, Meta(description="The reason for fail or info; see docs/reference/histories.md.")] = None
 
@@ -95,6 +96,7 @@ def read_json_history(lines: Lines, history: ClientHistory) -> Iterator[ClientEv
             line=lines.number,
             is_stale=read.serializable,
             error=error,
+            is_final=read.final,
         )
 
 
@@ -108,6 +110,8 @@ def fault_of(read: JsonEvent) -> str:
         return '"serializable" is only allowed in the invocation'
     if read.serializable and read.f not in READS:
         return f'"serializable" is only allowed for reads, not for {read.f}'
+    if read.final and read.f not in READS:
+        return f'"final" is only allowed for reads, not for {read.f}'
     return ""
 
 

@@ -1,5 +1,6 @@
 """Histories as people write them: without invocations or processes, with short reads, and with final reads."""
 
+import json
 from pathlib import Path
 from typing import Any
 
@@ -147,3 +148,18 @@ def test_a_final_read_loses_nothing(tmp_path: Path, model: str, events: list[str
 def test_completions_must_show_their_requests_and_their_order(tmp_path: Path, second: str, error: str) -> None:
     with pytest.raises(FormatError, match=error):
         judge_history(completions(tmp_path, "0 ok :f :write :value 1 :time 10", second))
+
+
+@pytest.mark.parametrize(("total", "verdict"), [(5, "accept"), (0, "reject")])
+def test_a_final_read_in_json(tmp_path: Path, total: int, verdict: str) -> None:
+    file = tmp_path / "history.jsonl"
+    events = [
+        {"type": "invoke", "process": 0, "f": "add", "value": 5},
+        {"type": "ok", "process": 0, "f": "add"},
+        {"type": "invoke", "process": 1, "f": "read"},
+        {"type": "ok", "process": 1, "f": "read", "result": 0},
+        {"type": "invoke", "process": 1, "f": "read", "final": True},
+        {"type": "ok", "process": 1, "f": "read", "result": total},
+    ]
+    file.write_text("\n".join(map(json.dumps, events)))
+    assert judge_history(file, format="json", model="counter", consistency="final-reads").verdict == verdict

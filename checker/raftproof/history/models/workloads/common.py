@@ -30,7 +30,7 @@ class Workload(Model):
 
     def lacks_evidence(self, history: ClientHistory, consistency: str) -> str:
         if consistency == FINAL_READS and not all(any(call.is_final for call in calls) for calls in by_key(history)):
-            return "no read with a result is marked as final (:final? true)"
+            return 'no read with a result is marked as final (:final? true, or "final": true)'
         return super().lacks_evidence(history, consistency)
 
     def assumptions(self) -> tuple[str, ...]:
