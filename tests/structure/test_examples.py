@@ -127,8 +127,25 @@ def renew(shown: str, out: str) -> str:
     lines = out.splitlines()
     if "..." not in shown.splitlines():
         return out.rstrip("\n") + "\n"
-    kept = [line if line == "..." else difflib.get_close_matches(line, lines, 1, 0)[0] for line in shown.splitlines()]
+    kept: list[str] = []
+    following = 0
+    for line in shown.splitlines():
+        if line != "...":
+            position = lines.index(difflib.get_close_matches(line, lines[following:], 1, 0)[0], following)
+            if position > following and kept[-1:] != ["..."]:
+                kept.append("...")
+            following = position + 1
+        kept.append(line if line == "..." else lines[position])
+    if following < len(lines) and kept[-1] != "...":
+        kept.append("...")
     return "\n".join(kept) + "\n"
+
+
+def test_a_renewed_output_marks_the_lines_that_it_leaves_out() -> None:
+    out = "head\nstep 1\nstep 2\nstep 3\ntail\n"
+    renewed = renew("head\nstep 1\nstep 3\n...\n", out)
+    assert renewed == "head\nstep 1\n...\nstep 3\n...\n"
+    assert is_shown(renewed, out)
 
 
 @contextlib.contextmanager

@@ -17,7 +17,7 @@ from tests.conftest import cases
 FOUND = {
     "vote-for-whoever-asks-first": (["--property", "Leader Completeness"], "Leader Completeness"),
     "compare-term-only": (["--property", "Leader Completeness"], "Leader Completeness"),
-    "count-old-votes": (["--property", "Election Safety"], "Election Safety"),
+    "count-old-votes": (["--walks", "300", "--property", "Election Safety"], "Election Safety"),  # it is rare
     "half-rounded-up": (["--servers", "4", "--property", "Election Safety"], "Election Safety"),
     "persist-vote-later": (["--torn-steps"], "Persist First"),
     "forget-log": (["--property", "Leader Completeness"], "Leader Completeness"),
@@ -27,7 +27,7 @@ FOUND = {
     "count-old-refusals": (["--batch", "1"], "Next Index Follows Match Index"),
     "read-before-own-commit": (["--property", "Linearizable Reads"], "Linearizable Reads"),
 }
-"""Mutants that the default walks of seed 1 find, with further options, and what they then violate."""
+"""Mutants that the walks of seed 1 find, with further options, and what they then violate."""
 
 PLAIN = ["--compactions", "0", "--transfers", "0", "--quorum-timeouts", "0"]
 """These bugs need none of that, and walks without it come to them sooner."""
