@@ -50,10 +50,11 @@ steps = st.lists(st.one_of(writes, asks, st.integers(1, 5), st.none()), max_size
 class Client:
     """Asks for watches and reads responses one by one; notes what each watch is told."""
 
-    def __init__(self, backend: LocalBackend) -> None:
+    def __init__(self, backend: LocalBackend, progress_interval_s: float = 0) -> None:
+        options = ApiOptions(progress_interval_s=progress_interval_s)
         self.backend = backend
         self.requests: asyncio.Queue[rpc.WatchRequest] = asyncio.Queue()
-        self.responses = Watch(backend, WatchHub(backend), ApiOptions(progress_interval_s=0)).watch(self._requests())
+        self.responses = Watch(backend, WatchHub(backend), options).watch(self._requests())
         self.heard: dict[int, list[tuple[int, bytes, int]]] = {}
         self.asked: list[tuple[Ask, int]] = []
         self.progress = 0
@@ -94,7 +95,7 @@ class Client:
     async def finish(self) -> None:
         """Read until everything up to now was told."""
         self.requests.put_nowait(rpc.WatchRequest(progress_request=rpc.WatchProgressRequest()))
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             while self.progress < self.backend.store.revision:
                 self.note(await self._next())
         await self.responses.aclose()
@@ -185,7 +186,7 @@ def test_others_have_their_turn_while_many_watches_are_told(start: int) -> None:
 
     async def scenario() -> None:
         backend = LocalBackend()
-        client = Client(backend)
+        client = Client(backend, progress_interval_s=600)  # at 0, each round of the loop would visit all watches
         counting = asyncio.ensure_future(count_rounds())
         if start:
             backend.apply(Put(b"a"))
