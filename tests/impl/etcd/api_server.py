@@ -89,9 +89,9 @@ async def served(tls: TlsFiles | None = None) -> AsyncIterator[Served]:
     await eventually(lambda: not [task for task in asyncio.all_tasks() - before if "serve" not in repr(task)])
 
 
-async def eventually(holds: Callable[[], object], seconds: float = 5) -> None:
-    """Wait until something is so; fail if it is not in good time."""
-    async with asyncio.timeout(seconds):
+async def eventually(holds: Callable[[], object]) -> None:
+    """Wait until something is so. The limit ends a test that hangs; a busy machine must not reach it."""
+    async with asyncio.timeout(60):
         while not holds():
             await asyncio.sleep(0.01)
 

@@ -100,7 +100,7 @@ def test_watching() -> None:
         watching = asyncio.ensure_future(
             etcdctl(one, "watch", "a", "--rev=2", "--prev-kv", until=lambda text: text.count("\n") == 8)
         )
-        await eventually(lambda: one.server._hub._index, seconds=20)
+        await eventually(lambda: one.server._hub._index)
         await one.put(b"a", b"2")
         assert await watching == expected
 

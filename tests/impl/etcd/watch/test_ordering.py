@@ -197,7 +197,7 @@ def test_others_have_their_turn_while_many_watches_are_told(start: int) -> None:
             client.note(await client._next())
         if not start:
             backend.apply(Put(b"a"))
-        await eventually(lambda: sum(told) == watches, seconds=60)
+        await eventually(lambda: sum(told) == watches)
         counting.cancel()
         await client.finish()
         assert set(map(tuple, client.heard.values())) == {((2, b"a", 0),), ()}  # () is the progress

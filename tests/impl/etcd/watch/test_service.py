@@ -1,6 +1,7 @@
 """Watches, from the client's view."""
 
 import asyncio
+import gc
 from collections.abc import AsyncIterator
 from typing import Any
 
@@ -305,9 +306,9 @@ def test_for_a_slow_client_little_is_kept_and_nothing_is_lost() -> None:
 
 
 def streams() -> list[watch_stream.WatchStream]:
-    import gc
-
-    return [each for each in gc.get_objects() if isinstance(each, watch_stream.WatchStream) and each._watchers]
+    """Return all streams in memory that have watches. After many other tests, `gc.get_objects` would take seconds."""
+    kind = watch_stream.WatchStream
+    return [each for each in gc.get_referrers(kind) if type(each) is kind and each._watchers]
 
 
 def test_a_client_that_asks_and_does_not_listen_is_not_asked_on() -> None:
@@ -442,7 +443,7 @@ def test_watching_through_the_gateway() -> None:
 
 
 async def gateway_line(reader: asyncio.StreamReader) -> str:
-    async with asyncio.timeout(5):
+    async with asyncio.timeout(60):
         size = int(await reader.readline(), 16)
         return (await reader.readexactly(size + 2)).decode().strip()
 
@@ -453,7 +454,7 @@ def test_a_stream_may_be_asked_for_ever() -> None:
     async def scenario(one: Served) -> None:
         key = bytes(1_000_000)
         call = await one.watch()
-        async with asyncio.timeout(20):
+        async with asyncio.timeout(60):
             for number in range(12):
                 await call.write(rpc.WatchRequest(create_request=Create(key=key + b"%d" % number)))
                 await created(call)
