@@ -21,7 +21,7 @@ async def queued(one: Served, method: str, lease: int, /, **fields: Any) -> Any:
     await one.call("Lease/LeaseGrant", rpc.LeaseGrantRequest(ID=lease, TTL=600))
     before = one.backend.store.revision
     started = call(one, method, name=b"q", lease=lease, **fields)
-    await eventually(lambda: one.backend.store.revision > before, 60)
+    await eventually(lambda: one.backend.store.revision > before)
     return started
 
 
@@ -45,7 +45,7 @@ def test_cancelled_and_expired_waiters_neither_get_the_lock_nor_pass_it_on() -> 
         holder, expired, cancelled, last = [await queued(one, "Lock", lease) for lease in (4, 3, 2, 1)]
         revision = (await one.call("Lease/LeaseRevoke", rpc.LeaseRevokeRequest(ID=3))).header.revision
         cancelled.cancel()
-        await eventually(lambda: one.backend.store.revision > revision, 60)
+        await eventually(lambda: one.backend.store.revision > revision)
         unlocked = await call(one, "Unlock", key=(await holder).key)
         assert (await refusal(expired))[1] == "mutex: session is expired"
         held = await last
