@@ -130,6 +130,8 @@ def renew(shown: str, out: str) -> str:
     kept: list[str] = []
     following = 0
     for line in shown.splitlines():
+        if following == len(lines):
+            break
         if line != "...":
             position = lines.index(difflib.get_close_matches(line, lines[following:], 1, 0)[0], following)
             if position > following and kept[-1:] != ["..."]:
@@ -146,6 +148,7 @@ def test_a_renewed_output_marks_the_lines_that_it_leaves_out() -> None:
     renewed = renew("head\nstep 1\nstep 3\n...\n", out)
     assert renewed == "head\nstep 1\n...\nstep 3\n...\n"
     assert is_shown(renewed, out)
+    assert renew("head\n...\ntail\nno longer printed\n", out) == "head\n...\ntail\n"
 
 
 @contextlib.contextmanager
