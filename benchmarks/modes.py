@@ -1,0 +1,60 @@
+"""The default mode against each mode that a user can name, on all examples: python -m benchmarks.modes.
+
+Times are those of the whole command `raftproof check FILE`, with the start of Python. The modes run by turns. Fails if
+a mode that applies does not find that the example holds.
+"""
+
+import subprocess
+import sys
+import time
+from pathlib import Path
+from statistics import median
+
+from benchmarks.explore import ROOT, machine
+
+from raftproof.engine import MODES
+
+RUNS = 5
+REFUSED = 2
+"""The exit code if a mode does not apply to a model."""
+
+CHOICES = {"default": [], **{mode: ["--mode", mode] for mode in MODES}}
+
+
+def command(example: Path, choice: str) -> list[str]:
+    """Return the command that checks an example with one of the CHOICES."""
+    return [sys.executable, "-m", "raftproof", "check", str(example), *CHOICES[choice]]
+
+
+def applies(example: Path, choice: str) -> bool:
+    """Return whether the choice is accepted. The check that this runs also fills the caches."""
+    return subprocess.run(command(example, choice), capture_output=True, check=False).returncode != REFUSED
+
+
+def measure(example: Path, choice: str) -> float:
+    """Return the seconds of one check. Raises CalledProcessError unless the example holds."""
+    start = time.monotonic()
+    subprocess.run(command(example, choice), capture_output=True, check=True)
+    return time.monotonic() - start
+
+
+def row(example: Path) -> list[str]:
+    """Return the median seconds of each choice, and the ratio of the default to the fastest."""
+    applying = [name for name in CHOICES if applies(example, name)]
+    runs = [{name: measure(example, name) for name in applying} for _ in range(RUNS)]
+    seconds = {name: median(run[name] for run in runs) for name in applying}
+    cells = [f"{seconds[name]:.2f}" if name in seconds else "" for name in CHOICES]
+    return [example.stem, *cells, f"{seconds['default'] / min(seconds.values()):.1f}"]
+
+
+def main() -> None:
+    """Print the table."""
+    print(f"| example | {' | '.join(CHOICES)} | times the best |\n| --- |{' --: |' * (len(CHOICES) + 1)}")
+    for example in sorted((ROOT / "examples").glob("*.py")):
+        if "\nSYSTEM = " in example.read_text(encoding="utf-8"):
+            print(f"| {' | '.join(row(example))} |", flush=True)
+    print(f"\nSeconds, medians of {RUNS}, on: {machine()}.")
+
+
+if __name__ == "__main__":
+    main()
