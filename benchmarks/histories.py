@@ -1,7 +1,8 @@
 """The CPU time of `raftproof judge history` and of Porcupine. Needs Go.
 
-    python -m benchmarks.histories          # Porcupine's own test data; medians of three
-    python -m benchmarks.histories grid     # generated histories with timeouts, valid and invalid
+    python -m benchmarks.histories                  # Porcupine's own test data; medians of three
+    python -m benchmarks.histories grid             # generated histories with timeouts, valid and invalid
+    python -m benchmarks.histories transactions     # a long history of list-append, and its memory; raftproof alone
 
 Times include the start. A program gets MAX_CPU_SECONDS for a history of the grid. Fails if the answers differ, or if
 Porcupine decides a history and raftproof does not.
@@ -32,6 +33,8 @@ ROWS = {"all": "*/*", "registers": "jepsen/*", "c50-ok": "kv/c50-ok.txt", "c01-o
 
 GRID = list(product(("register", "unique", "keyvalue"), (1_000, 10_000), (5, 20), (0.0, 0.02), (None, 0.9)))
 """The fields of each `Shape`."""
+
+TRANSACTIONS = Shape("list-append", operations=100_000, clients=10)
 
 MAX_CPU_SECONDS = 10
 
@@ -90,9 +93,23 @@ def compare_on_grid(porcupine: Path, folder: Path) -> None:
         sys.exit(f"the answers differ: {failures}")
 
 
+def measure_transactions(folder: Path) -> None:
+    file = folder / f"history{TRANSACTIONS.suffix}"
+    file.write_text(TRANSACTIONS.text(), encoding="utf-8")
+    ours = measure([*RAFTPROOF, "--model", TRANSACTIONS.model, file])
+    if ours.answers != ["ACCEPT"]:
+        sys.exit(f"the history is valid, but the answers are {ours.answers}")
+    peak = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss * (1 if sys.platform == "darwin" else 1024)
+    print(f"{TRANSACTIONS.operations:,} transactions: {ours} of CPU, {peak / 2**20:.0f} MiB")
+
+
 def main() -> None:
-    if sys.argv[1:] not in ([], ["grid"]):
+    if sys.argv[1:] not in ([], ["grid"], ["transactions"]):
         sys.exit(__doc__)
+    if sys.argv[1:] == ["transactions"]:
+        with TemporaryDirectory() as folder:
+            measure_transactions(Path(folder))
+        return
     if shutil.which("go") is None:
         sys.exit("this benchmark needs Go, which is not installed")
     porcupine = go_program(MODULE, "porcupine")
