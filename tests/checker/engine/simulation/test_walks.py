@@ -10,10 +10,23 @@ from typing import Any
 import pytest
 from examples.two_phase_commit import PROPERTIES as COMMIT_PROPERTIES
 from examples.two_phase_commit import two_phase_commit
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from raftproof import Deliver, Network, Send, Step, System, always, recoverable, simulate, sometimes
+from raftproof import (
+    DEFER,
+    Deliver,
+    Network,
+    Send,
+    Step,
+    System,
+    always,
+    always_step,
+    check,
+    recoverable,
+    simulate,
+    sometimes,
+)
 from raftproof.budget import Limits
 from raftproof.engine import Event, Faults, shrinking
 from raftproof.engine.behaviour import Execution, kind_of
@@ -32,6 +45,8 @@ from tests.support.models.token_ring import PROPERTIES, RECOVERABLE, token_ring
 
 NETWORKS = st.sampled_from(list(Network)).flatmap(tables.systems)
 SEEDS = st.integers(0, 2**32)
+ONLY_STARTS = System([tables.TableProcess({(0, "m0"): DEFER}, 2, first=(("others", "m0"),))] * 2)
+"""Its only steps are those of the start, which `check` judges before the search."""
 
 
 def walk_of(system: System, seed: int, steps: int, properties: Any = (), faults: Faults | None = None) -> RandomWalk:
@@ -72,25 +87,25 @@ def test_a_walk_meets_only_what_can_be_met(system: System, seed: int) -> None:
 
 @settings(max_examples=cases(200))
 @given(NETWORKS, tables.properties(), SEEDS)
+@example(ONLY_STARTS, [always_step("no step", lambda before, given, step: False)], 0)
 def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
     system: System, properties: list[Property], seed: int
 ) -> None:
     """It can be executed, it violates what it says, no event can be left out; and the reference finds one as well."""
-    found = simulate(system, properties, seed=seed, steps=60, walks=3)
-    example = found.counterexample
-    assert (found.verdict == "violated") == (example is not None)
-    if example is None:
+    result = simulate(system, properties, seed=seed, steps=60, walks=3)
+    found = result.counterexample
+    assert (result.verdict == "violated") == (found is not None)
+    if found is None:
         return
-    executed = execute(Semantics(system), example.events)
+    executed = execute(Semantics(system), found.events)
     assert executed is not None
-    assert tuple(s.state for s in executed) == example.states[1:]
-    relevant = [checked for checked in properties if checked.name == example.violated]
-    assert first_violation(Semantics(system), relevant, executed) == (example.length, example.violated)
-    for position in range(example.length):
-        shorter = execute(Semantics(system), [*example.events[:position], *example.events[position + 1 :]])
+    assert tuple(s.state for s in executed) == found.states[1:]
+    relevant = [checked for checked in properties if checked.name == found.violated]
+    assert first_violation(Semantics(system), relevant, executed) == (found.length, found.violated)
+    for position in range(found.length):
+        shorter = execute(Semantics(system), [*found.events[:position], *found.events[position + 1 :]])
         assert shorter is None or first_violation(Semantics(system), relevant, shorter) is None
-    reference = ReferenceSearch(system, relevant, SearchOptions(Limits(max_states=4_000)))
-    reference.run()
+    reference = check(system, relevant, mode="reference", max_states=4_000)
     assert reference.limit is not None or reference.counterexample is not None
 
 
