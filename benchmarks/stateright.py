@@ -21,11 +21,12 @@ RUNS = 3
 MODELS = [
     ("Paxos, 3 clients", "paxos check 3", "paxos", "paxos(3)"),
     ("two-phase commit, 8 resources", "2pc check 8", "two_phase_commit", "two_phase_commit(8)"),
+    ("ABD register, 3 servers, 1 client", "linearizable-register check 1", "abd", "abd(3, TWO_WRITERS[:1])"),
 ]
 """The name, Stateright's command, and our example with its system."""
 
 PROGRAM = """
-from examples.{module} import PROPERTIES, {module}
+from examples.{module} import *
 from raftproof import check
 result = check({system}, PROPERTIES, mode="exact", symmetry=False)
 assert result.verdict == "holds"
@@ -44,7 +45,7 @@ def main() -> None:
     if not shutil.which("cargo"):
         print("The comparison with Stateright is skipped: cargo (Rust) is not installed.")
         return
-    examples = ["--example", "paxos", "--example", "2pc"]
+    examples = ["--example", "paxos", "--example", "2pc", "--example", "linearizable-register"]
     subprocess.run(
         ["cargo", "install", "-q", f"stateright@{VERSION}", "--locked", "--root", FOLDER, *examples], check=True
     )
