@@ -60,8 +60,10 @@ def shrink_behaviour(
     if shortest is None:
         return None
     with suppress(KeyboardInterrupt):
-        for shorter in shrink(shortest, list, shrinker.violating):
-            shortest = shorter
+        # Replacing messages shrinks most, but may lose a violation that the original messages keep. So they come last.
+        for repeat in (shrinker.violating, shrinker.violating_with_same_messages):
+            for shorter in shrink(shortest, list, repeat):
+                shortest = shorter
     return [item.event for item in shortest]
 
 
@@ -124,6 +126,10 @@ class Shrinker:
             if taken.changed:
                 effective.append(executed)
         return None
+
+    def violating_with_same_messages(self, items: Sequence[NumberedEvent]) -> list[NumberedEvent] | None:
+        """Do as `violating` does, but replace no message by the one that its sender sends now."""
+        return self.violating([item._replace(origin=None) for item in items])
 
     def _take_first(self, execution: Execution, events: Iterator[Event]) -> TakenEvent | None:
         """Take the first possible event. One that raises counts only if an exception is the violation to keep."""

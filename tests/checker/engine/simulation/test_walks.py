@@ -476,3 +476,24 @@ def test_an_event_that_is_no_longer_possible_is_replaced_by_its_like() -> None:
         Event(0, ("tick", 0)),
         Event(1, Deliver(0, 1)),
     ]
+
+
+def test_an_event_is_left_out_also_where_replacing_a_later_one_would_lose_the_violation() -> None:
+    """Without the flip, process 0 says "no" where it said "yes". But its "yes" from the start is still there."""
+
+    class Flipper:
+        def initial(self, pid: int) -> Step:
+            return Step("no", (Send(1, "yes"),)) if pid == 0 else Step("waiting")
+
+        def inputs(self, state: str) -> list[str]:
+            return ["flip", "say"] if state in ("no", "yes") else []
+
+        def step(self, state: str, input: Any) -> Step:
+            if isinstance(input, Deliver):
+                return Step(f"heard {input.message}")
+            return Step("yes") if input == "flip" else Step("said", (Send(1, state),))
+
+    semantics = Semantics(System([Flipper(), Flipper()]))
+    properties = [always("not both", lambda states, ghost: states != ("said", "heard yes"), over="cluster")]
+    flip, say, hear = Event(0, "flip"), Event(0, "say"), Event(1, Deliver(0, "yes"))
+    assert shrink_behaviour(semantics, properties, "not both", [flip, say, hear]) == [say, hear]
