@@ -10,10 +10,10 @@ cycle (dynamic backtracking, Ginsberg 1993). So an accepted history has an execu
 """
 
 from bisect import bisect_left
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Collection, Hashable, Iterable, Iterator, Sequence
 from heapq import heapify, heappop, heappush
-from itertools import pairwise
+from itertools import chain, pairwise
 from typing import NamedTuple
 
 import msgspec
@@ -96,11 +96,11 @@ class DependencyGraph:
         self._start = self._commit
         # Lists of edges: networkx takes several times the time and the memory.
         self._edges_from: dict[Moment, list[Dependency]] = defaultdict(list)
-        self._edges_to: dict[Moment, list[Dependency]] = defaultdict(list)
+        self._edges_to: dict[Moment, list[Dependency]] = defaultdict(list)  # empty until the first choice
         if level.endswith("snapshot-isolation"):
             self._start = {number: Moment(calls[number].invoked, number) for number in self._commit}
-            for number in self._commit:
-                self._add(Dependency(self._start[number], self._commit[number]))
+            count(len(self._commit))
+            self._add_all(Dependency(self._start[number], commit) for number, commit in self._commit.items())
         # For each key, the committed writers whose order no read shows.
         self._unordered = [sorted((each.writes.keys() & self._commit.keys()) - set(each.ordered)) for each in keys]
         self._rank: dict[Moment, int] = {}  # a topological order of the graph
@@ -126,14 +126,18 @@ class DependencyGraph:
     # Edges
 
     def _add(self, edge: Dependency) -> None:
+        """Add the edge of a choice."""
         self._count(1)
-        self._add_all([edge])
+        self._edges_from[edge.source].append(edge)
+        self._edges_to[edge.target].append(edge)
 
     def _add_all(self, edges: Iterable[Dependency]) -> None:
-        """Add edges without counting them: the known ones take time in proportion to the history."""
+        """Add known edges, without counting them: they take time in proportion to the history."""
         for edge in edges:
             self._edges_from[edge.source].append(edge)
-            self._edges_to[edge.target].append(edge)
+
+    def _edges(self) -> Iterator[Dependency]:
+        return chain.from_iterable(self._edges_from.values())
 
     def _data_edges(self) -> Iterator[Dependency]:
         """Yield the edges that follow from the reads."""
@@ -198,9 +202,8 @@ class DependencyGraph:
 
     def _sort(self) -> bool:
         """Rank the moments, the earliest first where the edges allow it (Kahn). Return False if there is a cycle."""
-        moments = {*self._commit.values(), *self._edges_from, *self._edges_to}
-        waiting = {moment: len(self._edges_to[moment]) for moment in moments}
-        ready = [moment for moment, edges in waiting.items() if not edges]
+        waiting = Counter(edge.target for edge in self._edges())
+        ready = list({moment for moment in chain(self._commit.values(), self._edges_from) if moment not in waiting})
         heapify(ready)
         while ready:
             moment = heappop(ready)
@@ -209,7 +212,7 @@ class DependencyGraph:
                 waiting[edge.target] -= 1
                 if not waiting[edge.target]:
                     heappush(ready, edge.target)
-        return len(self._rank) == len(moments)
+        return not any(waiting.values())
 
     def _order_versions(self) -> Conflict | None:
         """Choose orders of writes until the order of the moments is an execution. Return a conflict if none is."""
@@ -236,6 +239,9 @@ class DependencyGraph:
 
     def _choose(self, choice: WriteOrder) -> Conflict | None:
         """Make a choice or its opposite, or else reverse an earlier one. Return a conflict that no choice avoids."""
+        if not self._edges_to:  # only choices follow edges backwards, and many histories need none
+            for edge in self._edges():
+                self._edges_to[edge.target].append(edge)
         while True:
             for option in (choice, choice.opposite()):
                 if option not in self._conflicts and self._try(option):
