@@ -62,6 +62,7 @@ from raftproof.engine.tables.row_kernels import (
     home_slot,
     intern_row,
     map_get,
+    prefetch_entry,
 )
 
 BLOCK = 32
@@ -227,13 +228,6 @@ def span_key(state, pid, networks, tables):
     node = np.int64(tables.combinations.rows[state >> 32, pid])
     inbox = networks[state & LOW_32, pid]
     return (node << 32) | inbox
-
-
-@inline
-def prefetch_entry(keys, values, key):
-    home = home_slot(hash_key(key), keys.size)
-    read_ahead(keys, home)
-    read_ahead(values, home)
 
 
 @inline

@@ -26,7 +26,11 @@ from raftproof.engine.tables.row_kernels import (
     intern_row,
     map_get,
     map_put,
+    prefetch_entry,
 )
+
+KEYS_AHEAD = 8
+"""`compute_moves` prefetches the slot of a move this many keys before it stores the move."""
 
 UNKNOWN = -1
 """Marks an entry that is not computed yet."""
@@ -179,6 +183,8 @@ def compute_moves(keys, first, local, combinations, misses):
     for position in range(first, keys.size):
         if not has_room_for_move(combinations):
             return position
+        if position + KEYS_AHEAD < keys.size:
+            prefetch_entry(combinations.move_keys, combinations.move_values, keys[position + KEYS_AHEAD])
         key = keys[position]
         step = key & LOW_32
         copy_row(combinations.rows[key >> 32], row)

@@ -15,7 +15,7 @@ No function here grows a table. The caller must keep a slot free, or probing nev
 
 import numpy as np
 
-from raftproof.engine.jit.kernel import inline, kernel
+from raftproof.engine.jit.kernel import inline, kernel, read_ahead
 
 EMPTY = -1
 """Marks a free slot. It is also the result of `map_get` for an absent key."""
@@ -127,6 +127,14 @@ def rehash_rows(rows, slots, count):
 
 
 # Maps
+
+
+@inline
+def prefetch_entry(keys, values, key):
+    """Prefetch the slot at which the search for a key starts."""
+    home = home_slot(hash_key(key), keys.size)
+    read_ahead(keys, home)
+    read_ahead(values, home)
 
 
 @inline
