@@ -15,8 +15,6 @@ from benchmarks.explore import ROOT, machine
 from raftproof.engine import MODES
 
 RUNS = 5
-REFUSED = 2
-"""The exit code if a mode does not apply to a model."""
 
 CHOICES = {"default": [], **{mode: ["--mode", mode] for mode in MODES}}
 
@@ -28,7 +26,8 @@ def command(example: Path, choice: str) -> list[str]:
 
 def applies(example: Path, choice: str) -> bool:
     """Return whether the choice is accepted. The check that this runs also fills the caches."""
-    return subprocess.run(command(example, choice), capture_output=True, check=False).returncode != REFUSED
+    errors = subprocess.run(command(example, choice), capture_output=True, text=True, check=False).stderr
+    return not errors.startswith((f"raftproof: {choice} mode needs ", f"raftproof: {choice} mode cannot decide "))
 
 
 def measure(example: Path, choice: str) -> float:
