@@ -331,12 +331,11 @@ def test_the_state_graph_goes_on_where_a_violation_ends_the_exploration(
 
 
 def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
-    tmp_path: Path, capsys: pytest.CaptureFixture[str]
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    arguments = [*EXACT, "--graph", str(tmp_path / "states.dot")]
-    start = time.monotonic()
-    code, out, err = run(arguments, capsys)
-    assert time.monotonic() - start < 60
+    with monkeypatch.context() as patch:
+        patch.setattr("raftproof.engine.checking._run", lambda _: pytest.fail("the exploration has begun"))
+        code, out, err = run([*EXACT, "--graph", str(tmp_path / "states.dot")], capsys)
     assert (code, out) == (2, "")
     assert re.fullmatch(
         r"raftproof: the graph may have 2,000 states, but there are more, [\d,]+ so far: "

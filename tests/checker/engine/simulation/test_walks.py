@@ -3,9 +3,9 @@
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from examples.two_phase_commit import PROPERTIES as COMMIT_PROPERTIES
@@ -441,17 +441,17 @@ def test_what_no_simulation_can_answer_is_refused(request_: Callable[[], Any], t
 # Shrinking
 
 
-def test_a_long_walk_is_shrunk_quickly() -> None:
+def test_a_long_walk_is_shrunk_in_few_executions() -> None:
     """Thousands of events, of which twenty matter."""
     properties = [always("few", lambda states, ghost: states[0][1] + states[3][1] < 20, over="cluster")]
     system = chat(4)
-    events = [event for event in walk_of(system, 3, 6_000).events if event.pid != 0 or event.envelope is not None]
+    events = [event for event in walk_of(system, 3, 6_000).events if event.pid in (1, 2) or event.envelope]
     events += [Event(0, "say")] * 20
-    start = time.monotonic()
-    short = shrink_behaviour(Semantics(system), properties, "few", events)
+    with patch.object(Execution, "take", autospec=True, side_effect=Execution.take) as take:
+        short = shrink_behaviour(Semantics(system), properties, "few", events)
     assert len(short) == 20
     assert counterexample(Semantics(system), "few", short).length == 20
-    assert time.monotonic() - start < 10
+    assert len(events) < take.call_count < 5 * len(events)
 
 
 def test_an_event_that_is_no_longer_possible_is_replaced_by_its_like() -> None:
