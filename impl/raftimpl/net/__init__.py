@@ -1,1 +1,1 @@
-"""The parts of a network server that the ports for peers and for clients share: listening, TLS and warnings."""
+"""The parts that the ports for peers and for clients share: sockets, TLS, warnings, threads, and safety at a fork."""

@@ -5,11 +5,10 @@ import socket
 from collections.abc import Callable
 
 from raftimpl.net.failures import RateLimitedWarning
+from raftimpl.net.forks import PrivateSocket
+from raftimpl.net.sockets import listen
 
 Address = tuple[str, int]
-
-BACKLOG = 100
-"""Connections that the kernel queues until they are accepted; as in asyncio."""
 
 ACCEPT_PAUSE_S = 1.0
 """Time to pause accepting after the system has run out of descriptors or memory."""
@@ -24,7 +23,7 @@ class Listener:
     def __init__(self, accept: Callable[[socket.socket, Address], None], warning: str) -> None:
         self._accept = accept
         self._warn = RateLimitedWarning(warning)
-        self._sockets: list[socket.socket] = []
+        self._sockets: list[PrivateSocket] = []
         self._paused: dict[socket.socket, asyncio.TimerHandle] = {}
 
     @property
@@ -34,13 +33,7 @@ class Listener:
 
     async def bind(self, host: str, port: int) -> None:
         """Listen at another address; connections wait until `start`. Raises OSError if it is not available."""
-        bound = await asyncio.get_running_loop().create_server(asyncio.Protocol, host, port, start_serving=False)
-        sockets = [each.dup() for each in bound.sockets]
-        self._sockets += sockets
-        bound.close()
-        for listening in sockets:
-            listening.setblocking(False)
-            listening.listen(BACKLOG)
+        self._sockets += await listen(host, port)
 
     def start(self) -> None:
         for listening in self._sockets:
@@ -51,7 +44,7 @@ class Listener:
             paused.cancel()
         for listening in self._sockets:
             asyncio.get_running_loop().remove_reader(listening)
-            listening.close()
+            listening.stop_listening()
         self._sockets.clear()
 
     def _accept_one(self, listening: socket.socket) -> None:
@@ -67,5 +60,4 @@ class Listener:
             again = loop.call_later(ACCEPT_PAUSE_S, loop.add_reader, listening, self._accept_one, listening)
             self._paused[listening] = again
             return
-        connected.setblocking(False)
         self._accept(connected, remote[:2])

@@ -38,6 +38,7 @@ class Reason(enum.Enum):
     # The request has had no effect
     INVALID_COMMAND = "invalid command"
     TOO_MANY_REQUESTS = "too many requests are waiting"
+    WRONG_LOOP = "the node belongs to another event loop"
     NOT_LEADER = "this node is not the leader"
     NOT_A_VOTER = "the member is not a voter"
     INVALID_URLS = "the URLs of the member are invalid"

@@ -16,7 +16,7 @@ class Timing(NamedTuple):
     election_timeout: float = 1.0
     request_timeout: float = 7.0
     work_slice: float = 0.003
-    work_pause: float = 0.0005
+    work_pause: float = 0.0006  # uvloop rounds to milliseconds, and 0.0005 to no pause
     batch_interval: float = 0.005
 
 

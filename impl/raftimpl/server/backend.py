@@ -28,6 +28,7 @@ FSYNC_BUCKETS_S = [0.001 * 2**power for power in range(14)]
 ERRORS = {
     Reason.INVALID_COMMAND: errors.invalid_request,
     Reason.TOO_MANY_REQUESTS: errors.too_many_requests,
+    Reason.WRONG_LOOP: errors.stopped,
     Reason.NOT_LEADER: errors.not_leader,
     Reason.NOT_A_VOTER: errors.bad_leader_transferee,
     Reason.INVALID_URLS: errors.invalid_member_urls,

@@ -199,7 +199,7 @@ class MemoryFileSystem(SystemCalls):
         change(inode, None)
         inode.unsynced.append(change)
 
-    def open(self, path: str, flags: int, mode: int = 0o777) -> int:  # type: ignore[override]
+    def open(self, path: str, flags: int, mode: int = 0o777) -> int:
         creates = bool(flags & os.O_CREAT)
         with self._call("create" if creates else "open"):
             folder = self._parent_of(path)

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple, cast
 
 from raftimpl.core.types import InstallSnapshot, Message
 from raftimpl.net.listener import Address, Listener
+from raftimpl.net.sockets import SimulatedNetwork
 from raftimpl.node.driver.driver import Driver
 from raftimpl.node.membership import Roster
 from raftimpl.node.transport.tcp import TcpTransport
@@ -60,7 +61,7 @@ class VirtualNetwork:
         self.bytes_per_s.clear()
 
 
-class NetworkedProcess(ProcessLoop):
+class NetworkedProcess(ProcessLoop, SimulatedNetwork):
     """A process whose connections use a virtual network."""
 
     def __init__(self, host: Host, host_name: str, network: VirtualNetwork) -> None:

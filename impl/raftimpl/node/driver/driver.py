@@ -54,6 +54,8 @@ REMOVED = (
     " To let it join again, add it as a new member, with a new data folder"
 )
 
+WRONG_LOOP_ADVICE = "in another thread, use asyncio.run_coroutine_threadsafe; a forked process cannot use the node"
+
 
 class Driver:
     """Runs the core of one server. `run` serves until `stop`; the other coroutines are for its clients.
@@ -150,6 +152,8 @@ class Driver:
         await self._reads.add()
 
     def require_running(self) -> None:
+        if asyncio.get_running_loop() is not self._loop:
+            raise RequestRefusedError(Reason.WRONG_LOOP, WRONG_LOOP_ADVICE)
         if self.is_stopping:
             raise RequestRefusedError(Reason.STOPPED, str(self._failure or ""))
 
@@ -310,6 +314,7 @@ class Driver:
             self._applying.stop()
             self._tidying.stop()
             self._abandon_member_changes()
+            self.disk.stop_waiting()
             await self._snapshotter.finish()
             for waiting in (self._writes, self._reads):
                 waiting.refuse_all(str(self._failure or ""))

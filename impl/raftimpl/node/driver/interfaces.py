@@ -59,6 +59,9 @@ class Disk(Protocol):
     def discard_before(self, snapshot: bytes) -> None:
         """Remove the records and snapshots that this snapshot, now part of the durable state, replaces."""
 
+    def stop_waiting(self) -> None:
+        """Let all work fail that waits for a free file descriptor, now or later: the server stops."""
+
 
 class Receiver(Protocol):
     """The part of a driver that its transport uses. `Driver` and its `Timers` document the methods."""

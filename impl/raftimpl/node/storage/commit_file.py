@@ -9,7 +9,7 @@ import zlib
 from pathlib import Path
 
 from raftimpl.node.errors import DiskError
-from raftimpl.node.storage.files import File, Files
+from raftimpl.node.storage.files import File, Files, lacks_descriptor
 from raftimpl.node.storage.wal import LOST_STATE_ADVICE
 
 INDEX_BYTES = 8
@@ -44,11 +44,20 @@ class CommitFile:
             )
         return index
 
+    def open(self) -> None:
+        """Open the file now, if it exists: later, there may be no free descriptor."""
+        if self.recovered is not None:
+            self._file = self._files.open(self._path)
+
     def write(self, index: int) -> None:
         if self._file is None:
-            if self.recovered is None:
+            try:
                 self._files.replace(self._path, encode_index(index))
-            self._file = self._files.open(self._path)
+                self._file = self._files.open(self._path)
+            except DiskError as error:
+                if lacks_descriptor(error):  # the next commit tries again
+                    return
+                raise
         self._file.write(encode_index(index), 0)
         self.is_dirty = True
 

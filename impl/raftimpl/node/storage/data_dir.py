@@ -21,7 +21,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from pathlib import Path
 from threading import Lock
 from typing import TypeVar
@@ -33,7 +33,15 @@ from raftimpl.node.errors import DiskError
 from raftimpl.node.records import Member
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.commit_file import CommitFile, encode_index
-from raftimpl.node.storage.files import FREED_BYTES, SYSTEM_CALLS, TEMPORARY_SUFFIX, File, Files, SystemCalls
+from raftimpl.node.storage.files import (
+    FREED_BYTES,
+    SYSTEM_CALLS,
+    TEMPORARY_SUFFIX,
+    File,
+    Files,
+    SystemCalls,
+    WaitingFiles,
+)
 from raftimpl.node.storage.snapshots import MAX_SNAPSHOT_BYTES, Snapshots, snapshot_index
 
 T = TypeVar("T")
@@ -129,7 +137,7 @@ class DataDir:
     def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
         """Open an existing, locked folder. All files are read and checked before anything is repaired."""
         self.path = path
-        self._files = files
+        self._files = WaitingFiles(files.system)
         self._lock = lock
         check_owner(files, path / IDENTITY, identity)
         if EPOCHS not in files.names(path) and EARLIER_EPOCHS in files.names(path):
@@ -137,7 +145,7 @@ class DataDir:
         epochs = files.read_json(path / EPOCHS, Epochs)
         self._peer_epochs = files.read_json(path / PEERS, dict[int, int])
         self._log = wal.WriteAheadLog(files, path / WAL, path / SYNCED, identity)
-        self._snapshots = Snapshots(files, path / SNAPSHOTS)
+        self._snapshots = Snapshots(self._files, path / SNAPSHOTS)
         if self._log.records < epochs.records:
             raise DiskError(
                 f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the folder was last"
@@ -153,19 +161,20 @@ class DataDir:
         snapshot = self.durable.log.snapshot
         if snapshot.last_included_index:
             self._snapshots.verify(snapshot.content)
-        try:
+        with ExitStack() as unless_opened:
+            unless_opened.callback(self._log.close)
+            unless_opened.callback(self._committed.close)
+            self._syncing = unless_opened.enter_context(files.system.threads(1, "sync"))
+            self._storing = unless_opened.enter_context(files.system.threads(4, "snapshots"))
             self.repaired = self._log.repair()
             """A description of the truncated part of the log; "" if nothing was truncated."""
             self._snapshots.keep_only(snapshot.content)
             self._log.discard()
             files.remove_temporary(path)
             files.replace_json(path / EPOCHS, self._epochs)
-        except BaseException:
-            self._log.close()
-            raise
+            self._committed.open()
+            unless_opened.pop_all()
         self._failure: BaseException | None = None
-        self._syncing = files.system.threads(1, "sync")
-        self._storing = files.system.threads(4, "snapshots")
 
     @classmethod
     def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "DataDir":
@@ -296,10 +305,14 @@ class DataDir:
         self._syncing.submit(self._run_guarded, self._log.discard, FREED_BYTES)
         self._storing.submit(self._run_guarded, self._snapshots.remove_before, snapshot)
 
+    def stop_waiting(self) -> None:
+        self._files.stop_waiting()
+
     def close(self) -> None:
         """Finish the running work, then close and unlock the folder. Records that were not synced are lost."""
         if not isinstance(self._failure, ClosedError):
             self._failure = ClosedError(f"{self.path} was closed")
+            self.stop_waiting()
             self._syncing.shutdown()
             self._storing.shutdown()
             with suppress(DiskError):  # the next start would only know an earlier commit index

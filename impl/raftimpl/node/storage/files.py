@@ -3,20 +3,25 @@
 Small files contain one readable line of JSON, then its CRC-32.
 """
 
+import asyncio
 import contextlib
 import errno
 import fcntl
 import os
 import stat
+import threading
 import zlib
 from collections.abc import Iterator
-from concurrent.futures import Executor, ThreadPoolExecutor
+from concurrent.futures import Executor
 from pathlib import Path
 from random import Random, SystemRandom
 from typing import Self, TypeVar
 
 import msgspec
 
+from raftimpl.net.failures import RateLimitedWarning
+from raftimpl.net.forks import close_private, open_private
+from raftimpl.net.threads import started_pool
 from raftimpl.node.errors import DiskError
 
 T = TypeVar("T")
@@ -35,6 +40,9 @@ MAX_JSON_FILE_BYTES = 1 << 20
 
 TEMPORARY_SUFFIX = ".new"
 """The suffix of files that are being written. They are removed at the next start."""
+
+DESCRIPTOR_RETRY_S = 0.05
+"""The pause between two attempts to open a file while no descriptor is free."""
 
 ADVICE = {
     errno.ENOSPC: "free some space on this disk, then start again; no acknowledged write is lost",
@@ -57,10 +65,18 @@ class SystemCalls:
     random: Random = SystemRandom()
 
     def threads(self, count: int, name: str) -> Executor:
-        return ThreadPoolExecutor(count, name)
+        """Return a pool of running threads. Raises DiskError."""
+        try:
+            return started_pool(count, name)
+        except RuntimeError as error:
+            raise DiskError(f"cannot start the threads of the data folder: {error}; see ulimit -u") from error
 
-    open = staticmethod(os.open)
-    close = staticmethod(os.close)
+    def close(self, descriptor: int) -> None:
+        with contextlib.suppress(OSError):
+            fcntl.flock(descriptor, fcntl.LOCK_UN)  # a child that was just forked may still have a copy
+        close_private(descriptor)
+
+    open = staticmethod(open_private)
     pread = staticmethod(os.pread)
     pwrite = staticmethod(os.pwrite)
     ftruncate = staticmethod(os.ftruncate)
@@ -95,6 +111,11 @@ def disk_errors(action: str, path: Path) -> Iterator[None]:
     except OSError as error:
         advice = ADVICE.get(error.errno or 0)
         raise DiskError(f"cannot {action} {path}: {error.strerror}" + (f"; {advice}" if advice else "")) from error
+
+
+def lacks_descriptor(error: DiskError) -> bool:
+    """Return whether a file was not opened because the process or the system has no free descriptor."""
+    return isinstance(error.__cause__, OSError) and error.__cause__.errno in (errno.EMFILE, errno.ENFILE)
 
 
 class File:
@@ -178,12 +199,19 @@ class Files:
 
     def __init__(self, system: SystemCalls = SYSTEM_CALLS) -> None:
         self.system = system
+        self._process = os.getpid()
+
+    def _require_same_process(self, path: Path) -> None:
+        """Keep a forked child, which does not have the lock, away from the files of its parent."""
+        if os.getpid() != self._process:
+            raise DiskError(f"{path} belongs to process {self._process}: start the node after the fork")
 
     def create(self, path: Path) -> File:
         return self.open(path, os.O_RDWR | os.O_CREAT | os.O_TRUNC, "create")
 
     def open(self, path: Path, flags: int = os.O_RDWR, action: str = "open") -> File:
         """Open a file; `action` names this in errors."""
+        self._require_same_process(path)
         return File(self.system, path, flags, action)
 
     def read(self, path: Path, max_bytes: int = MAX_FILE_BYTES) -> bytes:
@@ -224,10 +252,12 @@ class Files:
 
     def rename(self, old: Path, new: Path) -> None:
         """Rename a file within its folder; durable after `sync_folder`."""
+        self._require_same_process(new)
         with disk_errors("rename to", new):
             self.system.rename(str(old), str(new))
 
     def remove(self, path: Path) -> None:
+        self._require_same_process(path)
         with disk_errors("remove", path):
             self.system.unlink(str(path))
 
@@ -264,5 +294,40 @@ class Files:
 
     def sync_folder(self, path: Path) -> None:
         """Make the names in a folder durable."""
-        with self.open(path, os.O_RDONLY | os.O_DIRECTORY) as folder:
+        with self.open_folder(path) as folder:
             folder.sync()
+
+    def open_folder(self, path: Path) -> File:
+        return self.open(path, os.O_RDONLY | os.O_DIRECTORY)
+
+
+class WaitingFiles(Files):
+    """Waits for a free descriptor, because the rest of the program may have used up all of them for a while.
+
+    It never waits in an event loop, which may be the one that would close some.
+    """
+
+    def __init__(self, system: SystemCalls) -> None:
+        super().__init__(system)
+        self._stopped = threading.Event()
+        self._warn = RateLimitedWarning("waiting for a free file descriptor")
+
+    def open(self, path: Path, flags: int = os.O_RDWR, action: str = "open") -> File:
+        while True:
+            try:
+                return super().open(path, flags, action)
+            except DiskError as error:
+                if not lacks_descriptor(error) or is_in_event_loop() or self._stopped.wait(DESCRIPTOR_RETRY_S):
+                    raise
+                self._warn(error=str(error))
+
+    def stop_waiting(self) -> None:
+        self._stopped.set()
+
+
+def is_in_event_loop() -> bool:
+    try:
+        asyncio.get_running_loop()
+    except RuntimeError:
+        return False
+    return True

@@ -143,6 +143,7 @@ class SnapshotWriter:
         self.size = 0
         """The number of bytes written so far."""
         self._lock = threading.RLock()
+        self._is_renamed = False
 
     def write(self, chunk: bytes) -> None:
         with self._lock:
@@ -160,6 +161,7 @@ class SnapshotWriter:
             self._file.sync()
             self._file.close()
             snapshots.files.rename(self._file.path, snapshots.path(name))
+            self._is_renamed = True
             snapshots.files.sync_folder(snapshots.folder)
             snapshots.names.add(name)
             return name
@@ -180,5 +182,5 @@ class SnapshotWriter:
     def discard(self) -> None:
         with self._lock:
             self._file.close()
-            if self._file.path.name in self._snapshots.files.names(self._snapshots.folder):
+            if not self._is_renamed:
                 self._snapshots.files.remove(self._file.path)

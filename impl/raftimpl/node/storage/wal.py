@@ -25,7 +25,7 @@ from raftimpl.codec import ENCODER
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Log, Persist, Snapshot, Value
 from raftimpl.node.errors import DiskError
-from raftimpl.node.storage.files import File, Files
+from raftimpl.node.storage.files import MAX_FILE_BYTES, TEMPORARY_SUFFIX, File, Files, lacks_descriptor
 
 FORMAT = 1
 """The version of this format. Folders with another version are refused."""
@@ -432,12 +432,14 @@ class WriteAheadLog:
         path = self._segments[-1].path
         self._segment = self._open(path)
         self._synced_file = self._open(self._synced_path)
+        self._open_folder = self._files.open_folder(self._folder)  # later, there may be no free descriptor
+        self._open_files.append(self._open_folder)
         if found.truncated_bytes:
             self._segment.truncate(found.end.offset)
         self._segment.write(found.unsynced, found.end.offset - len(found.unsynced))
         self._segment.sync()
         self._files.remove_temporary(self._folder)
-        self._files.sync_folder(self._folder)
+        self._open_folder.sync()
         self._synced_file.write(encode_position(found.end), 0)
         if not found.truncated_bytes:
             return ""
@@ -482,15 +484,26 @@ class WriteAheadLog:
         self.hard = batch.hard
 
     def _begin_segment(self) -> None:
-        """Start a new segment. All earlier ones are durable."""
+        """Start a new segment. All earlier ones are durable. Without a free descriptor, the last one grows instead."""
         end = self._end
         number = end.segment + 1
         path = segment_path(self._folder, number)
         header = SegmentHeader(FORMAT, self._identity, number, end.record + 1, end.checksum, self.hard).encoded()
-        self._files.replace(path, header)
+        try:
+            segment = self._files.create(path.with_name(path.name + TEMPORARY_SUFFIX))
+        except DiskError as error:
+            if lacks_descriptor(error) and end.offset < MAX_FILE_BYTES // 2:
+                return
+            raise
+        self._open_files.append(segment)
+        segment.write(header, 0)
+        segment.sync()
+        self._files.rename(segment.path, path)
+        segment.path = path
+        self._open_folder.sync()
         self._open_files.remove(self._segment)
         self._segment.close()
-        self._segment = self._open(path)
+        self._segment = segment
         self._segments.append(Segment(number, path, self.hard.last_index))
         self._end = Position(end.record, number, len(header), end.checksum)
 
@@ -509,7 +522,7 @@ class WriteAheadLog:
         while self.has_obsolete_segment and max_bytes > 0:
             max_bytes -= self.segment_bytes
             self._files.remove(self._segments.pop(0).path)
-            self._files.sync_folder(self._folder)
+            self._open_folder.sync()
 
     def close(self) -> None:
         while self._open_files:

@@ -15,6 +15,8 @@ from raftimpl.core.flow import WINDOW
 from raftimpl.core.raft import MAX_APPEND_BYTES
 from raftimpl.core.types import Message
 from raftimpl.logs import logger
+from raftimpl.net.failures import report
+from raftimpl.net.sockets import open_connection
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.membership import Roster
@@ -49,8 +51,10 @@ SOCKET_OPTIONS = (
 
 
 def detect_broken_network(writer: asyncio.StreamWriter) -> None:
-    """Close the connection soon after the network between its ends is broken."""
-    connection: socket.socket = writer.get_extra_info("socket")
+    """Close the connection soon after the network between its ends is broken. Raises OSError if it has ended."""
+    connection: socket.socket | None = writer.get_extra_info("socket")
+    if connection is None or writer.is_closing():
+        raise ConnectionResetError("the connection has ended")
     for option in SOCKET_OPTIONS:
         connection.setsockopt(*option)
 
@@ -203,7 +207,7 @@ async def shake_hands(
 ) -> tuple[asyncio.StreamReader, asyncio.StreamWriter, protocol.HandshakeAnswer]:
     """Connect to a server, and return the connection with the answer. Raises the errors in NO_CONNECTION."""
     address = parse_url("URL", url)
-    reader, writer = await asyncio.open_connection(address.host, address.port, ssl=tls)
+    reader, writer = await open_connection(address.host, address.port, tls)
     try:
         detect_broken_network(writer)
         protocol.write_frame(writer, ENCODER.encode(handshake))
@@ -261,6 +265,8 @@ class Link:
                     last_error = error
                     next_log = now() + REPEATED_LOG_INTERVAL_S
                     logger.warning("cannot connect to a server", peer=peer, urls=sorted(member.peer_urls), error=error)
+            except Exception as unexpected:  # without this task, the server would never be connected again
+                report(unexpected)
             finally:
                 if self._writer is not None:
                     self._writer.close()

@@ -159,9 +159,11 @@ def refusal_of(error: PeerError) -> HandshakeAnswer:
 
 
 def write_frame(writer: asyncio.StreamWriter, payload: bytes) -> None:
-    """Queue a frame for sending. Raises FrameError if it is longer than MAX_FRAME_BYTES."""
+    """Queue a frame for sending; drop it if the connection has ended. Raises FrameError beyond MAX_FRAME_BYTES."""
     if len(payload) > MAX_FRAME_BYTES:
         raise FrameError(f"a frame of {len(payload)} bytes is longer than {MAX_FRAME_BYTES}")
+    if writer.is_closing():  # uvloop would raise RuntimeError
+        return
     writer.write(len(payload).to_bytes(4) + payload[:PIECE_BYTES])
     if len(payload) > PIECE_BYTES:
         writer.write(memoryview(payload)[PIECE_BYTES:])  # separately, to avoid a copy

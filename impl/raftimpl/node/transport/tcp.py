@@ -28,6 +28,7 @@ from raftimpl.core.types import InstallSnapshot, MalformedInputError, Message
 from raftimpl.logs import logger
 from raftimpl.net.failures import RateLimitedWarning, report_failure
 from raftimpl.net.listener import Address, Listener
+from raftimpl.net.threads import to_thread
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.driver.snapshotter import load_replica
@@ -216,7 +217,7 @@ class TcpTransport:
         except protocol.NO_CONNECTION:
             return
         try:
-            for chunk in await asyncio.to_thread(self._folder.read_snapshot, name):
+            for chunk in await to_thread(self._folder.read_snapshot, name):
                 protocol.write_frame(writer, chunk)
                 await writer.drain()
                 await self._acknowledged(to, reader)
@@ -268,8 +269,8 @@ class TcpTransport:
 
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Identify the server that has connected, then receive until the connection ends."""
-        detect_broken_network(writer)
         try:
+            detect_broken_network(writer)
             handshake = await self._identify(reader, writer)
             if handshake is None or handshake.token_to_confirm is not None or handshake.is_first_start:
                 return
@@ -308,6 +309,7 @@ class TcpTransport:
     async def _identify(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> protocol.Handshake | None:
         """Answer a handshake; return it if the connection is accepted."""
         peer = "unknown"
+        remote = writer.get_extra_info("peername")  # uvloop may raise once the connection has ended
         async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
             encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
             try:
@@ -317,7 +319,7 @@ class TcpTransport:
                 answer = await self._answer(handshake, writer.get_extra_info("peercert"))
             except protocol.PeerError as error:
                 answer = protocol.refusal_of(error)
-                self._warn_refused[peer](peer=peer, reason=str(error), remote=writer.get_extra_info("peername"))
+                self._warn_refused[peer](peer=peer, reason=str(error), remote=remote)
             protocol.write_frame(writer, ENCODER.encode(answer))
             await writer.drain()
         return None if answer.refusal else handshake

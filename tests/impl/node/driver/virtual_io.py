@@ -97,6 +97,9 @@ class VirtualDisk:
             raise MissingSnapshotError(f"there is no snapshot {name!r}")
         return [self._snapshots[name]]
 
+    def stop_waiting(self) -> None:
+        pass
+
     def discard_before(self, snapshot: bytes) -> None:
         for name in [name for name in self._snapshots if name < snapshot]:
             del self._snapshots[name]
