@@ -1,6 +1,6 @@
 """The Raft protocol of one server, as a pure function: `Raft.step`.
 
-It has no clock, randomness or I/O. The driver (`raftimpl.server`, or the checker) keeps the state, gives inputs and
+It has no clock, randomness or I/O. The driver (`raftimpl.node`, or the checker) keeps the state, gives inputs and
 executes outputs. Each decision of the protocol is a method. To try another rule, override its method in a subclass;
 the checker, the simulator and the cluster accept subclasses. `raftproof.raft.mutants` has many examples.
 
@@ -144,8 +144,11 @@ class Raft(FlowControl):
         sender, message = input.sender, input.message
         if self.ignores_candidate(input):
             return Step(state)
+        must_campaign = isinstance(message, VoteRequest) and self.must_campaign(state, message)
         if message.term > state.current_term:
             state = self.follower_in_term(state, message.term)
+        if must_campaign:
+            return self.campaign(state)
         match message:
             case AppendEntries():
                 return self.handle_append_entries(state, sender, message)
@@ -204,19 +207,36 @@ class Raft(FlowControl):
     # Leader election (section 5.2)
 
     def handle_election_timeout(self, state: ServerState) -> Step:
-        """Start an election, or first ask the other voters whether it would win (thesis 9.6)."""
+        """Campaign, because no leader is heard (Figure 2, Followers and Candidates)."""
         if state.role is Role.LEADER or not self.may_campaign(state):
             return Step(state)
-        asks_first = self.pre_vote and not self.is_quorum(state, {state.id})
-        return self.request_pre_votes(state) if asks_first else self.start_election(state)
+        return self.campaign(state)
 
     def may_campaign(self, state: ServerState) -> bool:
-        """Only voters start elections. A removed one still does until its removal is committed (thesis 4.2.2).
+        """Voters start elections. A removed server does until it knows that the change is committed (thesis 4.2.2).
 
-        The other voters may lack that entry, and then none of them could win.
+        The other voters may lack that entry, and then none of them could win without its vote. A learner only repeats a
+        campaign that `must_campaign` has begun.
         """
-        committed = state.log.configuration_at(state.commit_index) or self.first_configuration
-        return state.id in self.configuration(state).all_voters | committed.all_voters
+        members = self.configuration(state)
+        if state.id in members.removed:
+            return not self.is_last_change_committed(state)
+        return state.id in members.all_voters or state.role is not Role.FOLLOWER
+
+    def must_campaign(self, state: ServerState, request: VoteRequest) -> bool:
+        """A learner campaigns when it refuses its vote to a less up-to-date log (thesis 4.2.2, extended to learners).
+
+        Whoever can block an election must be able to win it. Only voters are asked, so the candidate has an uncommitted
+        promotion of this learner, and may need its vote. The learner does not count itself, and leads only until it has
+        committed an entry: see `must_step_down`.
+        """
+        is_learner = state.role is Role.FOLLOWER and state.id in self.configuration(state).learners
+        return is_learner and request.term >= state.current_term and not self.is_log_up_to_date(request, state.log)
+
+    def campaign(self, state: ServerState) -> Step:
+        """Start an election, or first ask the other voters whether it would win (thesis 9.6)."""
+        asks_first = self.pre_vote and not self.is_quorum(state, {state.id})
+        return self.request_pre_votes(state) if asks_first else self.start_election(state)
 
     def start_election(self, state: ServerState, is_transfer: bool = False) -> Step:
         """Increment the term, vote for itself, request the other votes (Figure 2, Candidates)."""
@@ -500,14 +520,18 @@ class Raft(FlowControl):
         return max(match_index, acknowledged)
 
     def commit(self, state: ServerState) -> Step:
-        """Commit the entries that a quorum has, and send the followers their next entries (Figure 2, Leaders).
-
-        A leader that is removed leads until that is committed, and does not count itself (thesis 4.2.2).
-        """
+        """Commit the entries that a quorum has, and send the followers their next entries (Figure 2, Leaders)."""
         leader = replace(state, commit_index=self.leader_commit_index(state))
-        is_removed = state.id not in self.configuration(leader).all_voters and self.is_last_change_committed(leader)
         sends = tuple(send for send in self.broadcast(leader) if not self.awaits_response(leader, send.to))
-        return Step(self.step_down_in_term(leader) if is_removed else leader, sends)
+        return Step(self.step_down_in_term(leader) if self.must_step_down(leader) else leader, sends)
+
+    def must_step_down(self, leader: ServerState) -> bool:
+        """A leader that is not a voter leads until its last change and an entry of its term are committed.
+
+        It is a removed server (thesis 4.2.2) or a learner. From then on, the voters can elect a leader without it.
+        """
+        is_voter = leader.id in self.configuration(leader).all_voters
+        return not is_voter and self.is_last_change_committed(leader) and self.has_committed_in_term(leader)
 
     def leader_commit_index(self, state: ServerState) -> int:
         """The highest index that a quorum has, if that entry is of the leader's own term (section 5.4.2).

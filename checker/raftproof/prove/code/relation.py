@@ -107,7 +107,17 @@ def server_conditions(spec: SpecState, state: Record) -> Conditions:
     yield "the content of its snapshot", if_else(compacted == 0, content.size == 0, is_state_at(content, compacted))
     yield "its term has had an election", any_of(spec.term == 0, spec.reached(spec.term))
     is_pending = spec.value(raft.last_change(raft.n)) > commit
-    yield "a removed server is a follower", any_of(is_follower, spec.is_voter(n, spec.members), is_pending)
+    is_learner = configuration(spec.members).learners.has(n)
+    has_committed_as_leader = all_of(leads, commit > 0, spec.term_of(spec.log(n, commit)) == spec.term)
+    yield (
+        "a server that is not a voter campaigns or leads only until a commit",
+        any_of(
+            is_follower,
+            spec.is_voter(n, spec.members),
+            is_pending,
+            all_of(is_learner, negation(has_committed_as_leader)),
+        ),
+    )
     if leads:
         yield from leader_conditions(spec, state)
         return
