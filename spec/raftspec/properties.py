@@ -173,7 +173,9 @@ PROGRESS = RaftProperty(
     "Progress", "On a calm network, every member catches up, every request is answered, and a transfer ends."
 )
 AVAILABILITY = RaftProperty(
-    "Availability", "Any majority of the voters can commit a new write, even if all messages in flight are lost."
+    "Availability",
+    "Live servers that are a quorum of the last committed configuration, and of each pending one, can commit a new "
+    "write, even if all messages in flight are lost.",
 )
 
 CATALOGUE = {value.name: value for value in tuple(globals().values()) if isinstance(value, RaftProperty)}

@@ -36,6 +36,7 @@ BOUND_OPTIONS = {
     ),
     "forwarding": FEATURES.flag("Clients ask any server, not only the leader."),
     "learners": FEATURES.flag("Servers also join as learners, which do not vote."),
+    "promotions_only": FEATURES.flag("The only changes make a spare a learner, and then a voter."),
     "joint": FEATURES.flag("Changes also replace several voters at once, by joint consensus."),
     "torn_steps": FEATURES.flag("Crashes also happen between two outputs of a step."),
     "saved_commits": FEATURES.flag("Servers may also restart with a commit index that they had before."),

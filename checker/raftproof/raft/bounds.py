@@ -43,6 +43,7 @@ class Bounds:
             are only needed for repetitions; each one adds many states.
         forwarding: Clients may ask any server, not just the leader.
         learners: Changes also make servers learners.
+        promotions_only: The only changes are those of an ordinary join: a spare becomes a learner, then a voter.
         joint: Changes also replace any number of voters, by joint consensus. Entering and leaving it is one change.
         pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
             recently, and then ignores candidates (stickiness).
@@ -78,6 +79,7 @@ class Bounds:
     spares: int = 0
     forwarding: bool = False
     learners: bool = False
+    promotions_only: bool = False
     joint: bool = False
     pre_vote: bool = False
     torn_steps: bool = False
@@ -143,6 +145,7 @@ class Bounds:
             counted(self.changes, "membership change") if self.changes else "",
             counted(self.spares, "spare server") if self.spares else "",
             "servers become learners" if self.learners else "",
+            "spares only join as learners and are promoted" if self.promotions_only else "",
             "joint consensus" if self.joint else "",
             "PreVote and stickiness" if self.pre_vote else "",
             f"election quorums of {self.election_rule}" if self.election_rule else "",
@@ -279,6 +282,8 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
         yield "invalid network 'duplicating': it may always lose messages; expected unordered or fifo if not lossy"
     if (bounds.spares or bounds.learners or bounds.joint) and not bounds.changes:
         yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
+    if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
+        yield "invalid promotions_only: expected spares and learners, and no joint consensus"
     if bounds.torn_steps and not bounds.crashes:
         yield "invalid crashes 0: expected at least 1 with torn steps"
     if bounds.saved_commits and not bounds.crashes:

@@ -3,7 +3,7 @@
 For all reachable combinations of server states and all subsets of failed servers, a search decides whether the
 survivors can commit a new write. All messages in flight are lost; the survivors keep their state.
 
-If the members change in the run, only failures that leave a majority count: then a new write must be possible.
+If the members change in the run, only failures that leave a live quorum count: then a new write must be possible.
 """
 
 from collections import Counter
@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from raftimpl.core.raft import Raft
+from raftimpl.core.types import Entries
 from raftproof.budget import Budget, Limits, Progress
 from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
@@ -24,8 +25,9 @@ from raftproof.raft.properties.availability import (
     Situation,
     UnfinishedError,
     after_failures,
-    has_majority,
+    has_live_quorum,
 )
+from raftproof.raft.properties.views import entries_committed
 from raftproof.raft.system import raft_system
 from raftproof.wording import counted
 
@@ -50,6 +52,13 @@ def runs_with_changes(changes: int) -> dict[int, Bounds]:
     """Return the bounds of the run before the failure, if the members change in it."""
     sizes = range(1, 4)
     return {n: Bounds(servers=n, terms=1, entries=0, changes=changes, spares=1, learners=True) for n in sizes}
+
+
+class Reached(NamedTuple):
+    """The servers before the failure, and the entries that any of them has committed."""
+
+    nodes: Nodes
+    committed: Entries
 
 
 class Example(NamedTuple):
@@ -161,10 +170,9 @@ class RowBuilder:
         self._note(f"the run of {size}")
         run = self._run(bounds)
         self._note(f"failures of {size}")
-        reached: dict[Nodes, None] = dict.fromkeys(nodes for nodes, _ in run.configurations())  # type: ignore[misc]
+        reached = dict.fromkeys(Reached(nodes, entries_committed(history)) for nodes, history in run.configurations())  # type: ignore[arg-type]
         continuations = Continuations(bounds, self._variant, self._tick)
-        members = bounds.raft() if bounds.changes else None
-        found = (self._cell(failures, reached, continuations, members) for failures in range(bounds.all_servers + 1))
+        found = (self._cell(failures, reached, continuations, bounds) for failures in range(bounds.all_servers + 1))
         cells = tuple(cell for cell in found if cell.situations)
         seconds = self.budget.seconds - begun
         self.rows.append(FailureRow(bounds, run.states, len(reached), len(continuations.hopeless), seconds, cells))
@@ -183,12 +191,14 @@ class RowBuilder:
             raise UnfinishedError(str(run.limit))
         return run
 
-    def _cell(
-        self, failures: int, reached: Iterable[Nodes], continuations: Continuations, members: Raft | None
-    ) -> Cell:
-        """Return the result for a number of failures; with `members`, only if they leave a majority."""
-        situations = (situation for nodes in reached for situation in after_failures(nodes, failures))
-        times = Counter(situation for situation in situations if not members or has_majority(situation, members))
+    def _cell(self, failures: int, reached: Iterable[Reached], continuations: Continuations, bounds: Bounds) -> Cell:
+        """Return the result for a number of failures; if the members change, only for those that leave a quorum."""
+        times = Counter(
+            situation
+            for nodes, committed in reached
+            for situation in after_failures(nodes, failures)
+            if not bounds.changes or has_live_quorum(situation, committed, bounds)
+        )
         lengths: dict[Situation, int] = {}
         examples: dict[bool, Example] = {}
         for situation in times:

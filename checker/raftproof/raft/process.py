@@ -128,14 +128,23 @@ class RaftProcess:
     def _requests_of_operator(self, server: core.ServerState) -> Iterator[tuple[core.Input, bool]]:
         """Yield changes and transfers. A change that a follower forwards is left to the property Progress."""
         if self.bounds.changes and not has_other_leader(server):
-            kinds = [kind for kind in KINDS_OF_CHANGE if self.bounds.learners or kind is not core.Membership.LEARNER]
-            for member, kind in product(range(self.bounds.all_servers), kinds):
-                yield core.ClientRequest(None, core.Change(member, kind)), False
-            if self.bounds.joint:
-                yield from ((core.ClientRequest(None, each), False) for each in joint_changes(self.bounds.all_servers))
+            yield from ((core.ClientRequest(None, change), False) for change in self._changes(server))
         if self.bounds.transfers:
             for target in sorted(self.raft.configuration(server).voters):
                 yield core.TransferLeadership(target), server.role is core.Role.LEADER and target != server.id
+
+    def _changes(self, server: core.ServerState) -> Iterator[core.Change | core.JointChange]:
+        bounds = self.bounds
+        if bounds.promotions_only:
+            members = members_in(whole(server.log), bounds).members
+            for spare in range(bounds.servers, bounds.all_servers):
+                yield core.Change(spare, core.Membership.VOTER if spare in members else core.Membership.LEARNER)
+            return
+        kinds = [kind for kind in KINDS_OF_CHANGE if bounds.learners or kind is not core.Membership.LEARNER]
+        for member, kind in product(range(bounds.all_servers), kinds):
+            yield core.Change(member, kind)
+        if bounds.joint:
+            yield from joint_changes(bounds.all_servers)
 
     def _requests_of_clients(self, has_leader: bool) -> Iterator[tuple[core.Input, bool]]:
         most = None if has_leader else MAX_REFUSED

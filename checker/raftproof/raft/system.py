@@ -18,6 +18,8 @@ from raftproof.raft.process import (
     applied_after,
     command,
     is_delivery,
+    members_in,
+    whole,
 )
 from raftproof.raft.symmetry import permute_disk, permute_entry, permute_log, permute_message, permute_node
 
@@ -209,12 +211,13 @@ class Observer(NoticingScenario):
         is_elected = server.role is core.Role.LEADER and not (led and was.current_term == server.current_term)
         applied = applied_in(before, input, step)
         answered = answered_in(before, step)
-        if is_delivery(input, UNLIMITED) and not (is_elected or applied or answered or self.bounds.cut):
+        is_forbidden = self._is_forbidden(pid, before, input, step)
+        if is_delivery(input, UNLIMITED) and not (is_elected or applied or answered or is_forbidden):
             return None  # most steps
         command = input.command if isinstance(input, core.ClientRequest) else None
         read = input.request_id if isinstance(input, core.ReadRequest) else None
         noticed = Notice(
-            forbidden=self._is_forbidden(pid, before, input, is_ignored=server == was and not step.outputs),
+            forbidden=is_forbidden,
             command=command,
             read=read,
             requests=int(led and (command is not None or is_delivery(input, core.ForwardedRequest))),
@@ -245,14 +248,29 @@ class Observer(NoticingScenario):
         """A step without an effect stands for the missing one: the bounds forbid it least."""
         return self.observe(history, pid, before, input, Step(before)) is FORBID
 
-    def _is_forbidden(self, pid: int, before: Node, input: ModelInput | Deliver, is_ignored: bool) -> bool:
+    def _is_forbidden(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> bool:
         bounds = self.bounds
         if isinstance(input, Deliver) and ((pid, input.sender) in bounds.cut or (input.sender, pid) in bounds.cut):
             return True
-        if isinstance(input, core.ElectionTimeout) or (is_delivery(input, core.TimeoutNow) and not is_ignored):
-            term = term_during(before, input)
+        if self._campaigns(before, input, step):
+            term = heard_term(before, input) + 1
             return term > bounds.terms or bounds.candidates.get(term, pid) != pid
         return False
+
+    def _campaigns(self, before: Node, input: ModelInput | Deliver, step: Step) -> bool:
+        """Whether a step begins a campaign for the next term, in one of the three ways that the bounds limit.
+
+        Wrong rules may have other ways. These are not limited, so that the properties see them.
+        """
+        was = before.server
+        server: core.ServerState = step.state.server  # type: ignore[attr-defined]
+        if is_delivery(input, core.TimeoutNow):
+            return server != was or bool(step.outputs)
+        if self.bounds.learners and is_delivery(input, core.VoteRequest):
+            asks = any(isinstance(send.message, core.VoteRequest) for send in step.sends)
+            has_next_term = server.current_term > heard_term(before, input)  # a crash may come before the requests
+            return (asks or has_next_term) and was.id in members_in(whole(was.log), self.bounds).learners
+        return isinstance(input, core.ElectionTimeout)
 
     def update(self, history: History, noticed: Notice) -> History | Prohibition:
         """Return the history after a step, FORBID if the step is out of bounds."""
@@ -287,12 +305,18 @@ def applied_in(before: Node, input: ModelInput | Deliver, step: Step) -> tuple[A
     return tuple(AppliedAt(output.index, Committed(output.entry, term)) for output in outputs)
 
 
-def term_during(before: Node, input: ModelInput | Deliver) -> int:
-    """Return the server's term while it handles an input, even if a crash erases it."""
+def heard_term(before: Node, input: ModelInput | Deliver) -> int:
+    """Return the server's term, or the term of the message that it receives if that is newer."""
     term = before.server.current_term
     if isinstance(input, Deliver):
         message: core.Message = input.message  # type: ignore[assignment]
-        term = max(term, message.term)
+        return max(term, message.term)
+    return term
+
+
+def term_during(before: Node, input: ModelInput | Deliver) -> int:
+    """Return the server's term while it applies entries in a step, even if a crash erases that term."""
+    term = heard_term(before, input)
     starts_election = isinstance(input, core.ElectionTimeout) or is_delivery(input, core.TimeoutNow)
     return term + 1 if starts_election else term
 

@@ -77,6 +77,8 @@ SHORTEST = {
     "stays-with-dead-leader": 7,
     "commit-scan-stops": 4,
     "learner-refuses-vote": 7,
+    "learner-never-campaigns": 15,
+    "removed-leader-never-campaigns": 12,
     "sticky-server-grants-votes": 11,
     "every-rejection-backs-up": 10,
     "snapshot-keeps-conflict": 12,
@@ -116,7 +118,7 @@ LONG = {
     "compare-index-only", "commit-old-terms", "heartbeat-truncates", "no-consistency-check", "late-heartbeat-confirms",
     "read-without-confirming", "snapshot-drops-suffix", "change-before-own-commit", "members-from-file",
     "snapshot-has-uncommitted-members", "snapshot-keeps-old-members", "count-learners", "snapshot-keeps-conflict",
-    "learner-confirms-leader",
+    "learner-confirms-leader", "learner-never-campaigns",
 }  # fmt: skip
 """Where exact mode visits more than a hundred thousand states."""
 
@@ -126,7 +128,7 @@ SLOW = {
     "compact-uncommitted", "compare-index-only", "compare-term-only", "forget-log", "heartbeat-truncates",
     "install-stale-snapshot", "last-term-of-no-entry", "late-heartbeat-confirms", "no-consistency-check",
     "persist-vote-later", "read-before-own-commit", "snapshot-drops-suffix", "step-down-clears-vote", "truncate-always",
-    "joint-election-by-union", "leave-joint-early",
+    "joint-election-by-union", "leave-joint-early", "learner-never-campaigns",
 }  # fmt: skip
 """They take most of the time of all; others violate the same properties."""
 

@@ -197,6 +197,10 @@ class LibrarySteps:
 
     def _changes(self, members: core.Configuration, pid: int) -> Iterator[Membership]:
         """A server only moves from learner to voter to removed, and the last voter stays."""
+        if self.bounds.promotions_only:
+            if pid not in members.voters:
+                yield "voter" if pid in members.learners else "learner"
+            return
         if pid not in members.voters:
             yield "voter"
         if pid not in members.members and self.bounds.learners:

@@ -73,6 +73,43 @@ class LearnerRefusesVote(Raft):
         return super().handle_request_vote(state, candidate, request) if is_voter else core.Step(state)
 
 
+@mutant(
+    properties.AVAILABILITY,
+    Bounds(
+        entries=0,
+        changes=2,
+        spares=1,
+        learners=True,
+        promotions_only=True,
+        candidates={1: 0, 2: 1},
+        cut=((0, 2), (2, 3)),
+    ),
+    "an earlier version of this core",
+    invisible=ONLY_PROGRESS,
+)
+class LearnerNeverCampaigns(Raft):
+    """A learner with the best log refuses a candidate that needs its vote, and never campaigns itself."""
+
+    def must_campaign(self, state: core.ServerState, request: core.VoteRequest) -> bool:
+        return False
+
+
+@mutant(
+    properties.AVAILABILITY,
+    Bounds(servers=1, terms=2, entries=0, changes=2, spares=1, crashes=1),
+    "an earlier version of this core",
+    invisible=ONLY_PROGRESS,
+)
+class RemovedLeaderNeverCampaigns(Raft):
+    """A removed server campaigns only if it is a voter at its commit index, which a restart can lose."""
+
+    def may_campaign(self, state: core.ServerState) -> bool:
+        committed = state.log.configuration_at(state.commit_index) or self.first_configuration
+        if state.id in self.configuration(state).removed:
+            return state.id in committed.all_voters
+        return super().may_campaign(state)
+
+
 # Progress: even a calm network does not help
 
 

@@ -1,8 +1,8 @@
-"""Availability: from every reachable state, any majority can commit a new write.
+"""Availability: from every reachable state, any live quorum can commit a new write.
 
 The other servers fail permanently, and all messages in flight are lost; the survivors keep their state. A depth-first
 search then looks for one behaviour in which they commit a new write. `raftproof.raft.fault_tolerance` runs the same
-search for any number of failures.
+search for any number of failures. `has_live_quorum` says which survivors are enough while the members change.
 """
 
 from collections.abc import Callable, Iterable, Iterator
@@ -18,11 +18,12 @@ from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe
 from raftproof.model import DEFER, FORBID, Deferral, Deliver, Prohibition, Property, Step, System, always
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest, has_majorities
+from raftproof.raft.process import HearsLeader, ModelInput, Node, RaftProcess, at_rest, has_majorities, members_in
+from raftproof.raft.properties.views import entries_committed, log_of
 from raftspec import properties
 
 MORE_TERMS = 2
-"""Number of additional terms in which the survivors may start elections."""
+"""Number of additional terms in which the survivors may start elections; see `more_terms`."""
 
 NEW_WRITE = b"new"
 """Command of the write requested after the failure; the run before uses w1, w2, ..."""
@@ -45,6 +46,11 @@ Nodes = tuple[Node, ...]
 
 class UnfinishedError(Exception):
     """An exploration ended before it had an answer; the text says why."""
+
+
+def more_terms(bounds: Bounds) -> int:
+    """Return the number of terms after a failure. A learner that wins an election steps down, and so uses one up."""
+    return MORE_TERMS + 1 if bounds.learners else MORE_TERMS
 
 
 class NonRaisingServer(RaftProcess):
@@ -70,7 +76,7 @@ class Survivor(NonRaisingServer):
         if node.server.role is Role.LEADER:
             yield core.HeartbeatTimeout()
             yield core.ClientRequest(NEW_WRITE)
-        elif node.server.current_term < self.bounds.terms + MORE_TERMS:
+        elif node.server.current_term < self.bounds.terms + more_terms(self.bounds):
             yield core.ElectionTimeout()
 
     def step(self, node: Node | None, input: ModelInput | Deliver) -> Step | Deferral:
@@ -172,25 +178,22 @@ def reaches_goal(step: Step | None) -> bool:
 
 
 def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
-    """Return the property that any majority can commit a new write, from every state. It searches in each state."""
+    """Return the property that any live quorum can commit a new write. It searches in each state."""
     continuations = Continuations(bounds, variant, lambda: None)
-    raft = bounds.raft()
 
     @cache
     def is_stuck(situation: Situation) -> bool:
-        return has_majority(situation, raft) and continuations.search(situation) is None
+        return continuations.search(situation) is None
 
-    def explain(nodes: Nodes, _: object) -> str | None:
-        # Few survivors first: a search without success visits all their behaviours.
-        situations = (each for failures in reversed(range(len(nodes))) for each in after_failures(nodes, failures))
+    def explain(nodes: Nodes, committed: core.Entries) -> str | None:
         try:
-            stuck = next(filter(is_stuck, situations), None)
+            stuck = next(filter(is_stuck, with_minimal_quorums(nodes, committed, bounds)), None)
         except UnfinishedError as error:
             return f"on the way to a new write, {error}"
         if stuck is None:
             return None
         names = " and ".join(f"s{node.server.id}" for node in stuck if node is not FAILED)
-        return f"if all messages are lost now, {names} alone cannot commit a write in {MORE_TERMS} more terms"
+        return f"if all messages are lost now, {names} alone cannot commit a write in {more_terms(bounds)} more terms"
 
     source = properties.AVAILABILITY.description
     return always(
@@ -199,7 +202,7 @@ def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Propert
         "cluster",
         source=source,
         view=at_rest,
-        ghost_view=lambda _: None,
+        ghost_view=entries_committed,
         explain=explain,
     )
 
@@ -210,11 +213,26 @@ def after_failures(nodes: Nodes, failures: int) -> Iterator[Situation]:
         yield tuple(FAILED if pid in failed else node for pid, node in enumerate(nodes))
 
 
-def has_majority(situation: Situation, raft: Raft) -> bool:
-    """Return whether the survivors include a majority of the voters, as known to the possible leader."""
-    survivors = {node.server.id: node.server for node in situation if node is not FAILED}
-    candidates = [server for server in survivors.values() if raft.may_campaign(server)]
-    if not candidates:
-        return False
-    latest = max(candidates, key=lambda server: (server.log.last_term, server.log.last_index))
-    return has_majorities(survivors.keys(), raft.configuration(latest))
+def with_minimal_quorums(nodes: Nodes, committed: core.Entries, bounds: Bounds) -> Iterator[Situation]:
+    """Yield the situations with a live quorum that contains no smaller one, those with few survivors first.
+
+    More survivors can commit a write whenever some of them can: the others need not take a step.
+    """
+    quorums: list[set[int]] = []
+    for failures in reversed(range(len(nodes))):
+        for situation in after_failures(nodes, failures):
+            survivors = {pid for pid, node in enumerate(situation) if node is not FAILED}
+            if not any(quorum <= survivors for quorum in quorums) and has_live_quorum(situation, committed, bounds):
+                quorums.append(survivors)
+                yield situation
+
+
+def has_live_quorum(situation: Situation, committed: core.Entries, bounds: Bounds) -> bool:
+    """Return whether the survivors are a quorum of the last committed configuration, and of each pending one.
+
+    A configuration is pending if it is the last one in the log of a survivor that has all committed entries. This does
+    not depend on the rules that are checked: rules under which nobody campaigns must not excuse themselves.
+    """
+    logs = {node.server.id: log_of(node) for node in situation if node is not FAILED}
+    complete_logs = [log for log in logs.values() if log[: len(committed)] == committed]
+    return all(has_majorities(logs.keys(), members_in(log, bounds)) for log in (committed, *complete_logs))

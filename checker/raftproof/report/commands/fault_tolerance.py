@@ -9,7 +9,7 @@ from raftproof.engine import Counterexample
 from raftproof.raft.fault_tolerance import Cell, Example, FailureRow, FailureTable
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
-from raftproof.raft.properties.availability import FAILED, MORE_TERMS
+from raftproof.raft.properties.availability import FAILED, MORE_TERMS, more_terms
 from raftproof.report.commands.tables import number_column, plain_table, table_text
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.behaviour import Behaviour
@@ -43,7 +43,8 @@ execution; `hopeless` states were visited for the answers no. The table shows po
 does not guarantee that an election ends in time.
 
 With --changes, one more server can join, also as a learner, and any server can be removed. Then only
-failures count that leave a majority of the current members."""
+failures count that leave a majority of the last committed configuration and of each pending one, and
+the survivors have one more term."""
 
 
 def is_expected(row: FailureRow, cell: Cell) -> bool:
@@ -180,7 +181,7 @@ def document_of(table: FailureTable, max_servers: int, mutant: str | None) -> di
         "limit": table.limit,
         "mutant": mutant,
         "max_servers": max_servers,
-        "more_terms": MORE_TERMS,
+        "more_terms": max((more_terms(row.bounds) for row in table.rows), default=MORE_TERMS),
         "seconds": round(table.seconds, 3),
         "rows": [
             {
