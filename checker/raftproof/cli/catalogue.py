@@ -55,6 +55,8 @@ USES = {
         Command("serve", "serve.serve", "Run one server of a cluster"),
         Command("snapshot status", "snapshot.status", "Verify a backup"),
         Command("snapshot restore", "snapshot.restore", "Create a server of a new cluster from a backup"),
+        Command("data inspect", "data.inspect", "Find the damage in data folders, and tell what would be lost"),
+        Command("data salvage", "data.salvage", "Copy the usable data of a damaged folder, for a new cluster"),
         Command("torture", "torture.torture", "Run clusters under faults, and judge their behaviour"),
     ),
 }
@@ -79,6 +81,10 @@ GROUPS = {
 
     To take a backup of a running cluster, use `etcdctl snapshot save FILE`.
     """,
+    "data": """Inspect the data folders of stopped servers, or salvage a damaged one.
+
+    Both commands work for `raftproof serve` and for nodes of the library. Neither changes the folder that it reads.
+    """,
 }
 """The help of each group of commands, in the form of a command's docstring."""
 
@@ -89,6 +95,9 @@ OTHER_WORDS = {
     "trace": "judge trace",
     "lockstep": "judge lockstep",
     "restore": "snapshot restore",
+    "inspect": "data inspect",
+    "salvage": "data salvage",
+    "repair": "data salvage",
     "run": "cluster",
 }
 """Words that users may try as commands, and the command to suggest for each."""

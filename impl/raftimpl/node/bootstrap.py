@@ -19,7 +19,7 @@ from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.replica import NewMachine, Replica
-from raftimpl.node.storage.data_dir import DataDir, Members, is_new_folder, recorded_members
+from raftimpl.node.storage.data_dir import DataDir, Members, is_new_folder, recorded_members, require_not_salvaged
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.node.transport.dialer import NO_EPOCHS, ask
 from raftimpl.node.transport.protocol import VERSION, Handshake, HandshakeAnswer
@@ -107,6 +107,7 @@ async def identity(
     if configuration.force_new_cluster:
         with closing(folder_class.create_or_open(configuration.data_dir, members, system)) as folder:
             members = await force_new_cluster(folder, members, new_machine)
+    require_not_salvaged(configuration.data_dir, system)
     return members, False
 
 
@@ -169,7 +170,8 @@ async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachi
     """
     log = folder.durable.log
     last = log.configuration_at(log.last_index) or Configuration(frozenset(range(own.founders)))
-    if not log.last_index or own.number not in last.members | last.removed:
+    was_member = own.number in last.members | last.removed or folder.is_salvaged  # it may have lost its own addition
+    if not (log.last_index and was_member):
         raise ConfigurationError(
             f"--force-new-cluster: {folder.path} has never caught up: expected the data folder of a surviving server"
         )
@@ -189,6 +191,7 @@ async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachi
     folder.append(Persist(term, None, replica.applied_index + 1, snapshot=snapshot))
     await folder.sync()
     folder.record_commit(replica.applied_index)
+    folder.end_salvage()
     logger.warning(
         "forced a new cluster with this server as its only member; leave out --force-new-cluster at the next start",
         removed_members=len(last.members - me),

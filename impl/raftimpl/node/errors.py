@@ -4,6 +4,10 @@ import enum
 
 from raftimpl.core.types import RaftError
 
+SALVAGE_ADVICE = (
+    "`raftproof data inspect DIR` shows the damage; if no majority is left, `raftproof data salvage` saves the rest"
+)
+
 
 class ConfigurationError(RaftError):
     """Invalid options. The text names the option and the expected value."""
@@ -14,6 +18,18 @@ class DiskError(RaftError):
 
     A running node must then stop, because it does not know which of its last writes are durable.
     """
+
+
+class DamageError(DiskError):
+    """A file of the data folder is damaged or missing. `finding` says where, without the advice."""
+
+    def __init__(self, finding: str, advice: str = "") -> None:
+        super().__init__(finding, advice)
+        self.finding = finding
+        self.advice = advice
+
+    def __str__(self) -> str:
+        return ". ".join(filter(None, (self.finding, self.advice, SALVAGE_ADVICE)))
 
 
 class RemovedError(RaftError):

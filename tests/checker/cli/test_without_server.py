@@ -52,10 +52,10 @@ def test_a_mistyped_command_is_one_line() -> None:
 
 
 def test_what_needs_the_extra_says_how_to_install_it() -> None:
-    done = run("torture", "torture --simulated", "serve", "cluster", "snapshot status backup.db")
+    done = run("torture", "torture --simulated", "serve", "cluster", "snapshot status backup.db", "data inspect a")
     assert done.returncode == 2
     errors = done.stderr.splitlines()
-    assert len(errors) == 5
+    assert len(errors) == 6
     for error in errors:
         assert error.startswith("raftproof: a running server needs the extra 'server'")
         assert error.endswith(": in your clone of raftproof, run pip install '.[server]'")

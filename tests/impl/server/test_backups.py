@@ -186,7 +186,7 @@ def opened_after_crash(system: MemoryFileSystem) -> str:
     try:
         folder = opened(PATH, system=system)
     except DiskError as error:
-        return "refused" if "If `raftproof snapshot restore` was interrupted, remove" in str(error) else str(error)
+        return "refused" if "`raftproof snapshot restore` was interrupted, remove" in str(error) else str(error)
     snapshot = folder.durable.log.snapshot
     if not snapshot.last_included_index:
         assert folder.durable == DurableState()

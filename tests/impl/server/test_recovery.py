@@ -1,6 +1,8 @@
 """Restarts never go back, backups are never stale, and a survivor recovers a cluster that has lost its majority."""
 
 import asyncio
+import json
+import os
 import shutil
 from pathlib import Path
 
@@ -199,6 +201,40 @@ def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
         shutil.rmtree(tmp_path / "s2")
         cluster.restart(1)
         assert cluster.exit_code(1) == 2
+
+
+def test_a_cluster_whose_logs_are_all_torn_is_salvaged(tmp_path: Path) -> None:
+    """A power failure under disks that ignore flushes (etcd-io/etcd#6191)."""
+    folders = [tmp_path / name for name in ("s1", "s2", "s3")]
+    with running(tmp_path) as cluster:
+        written = {f"k{number}": "x" for number in range(20)}
+        for key in written:
+            cluster.client(0).put(key, "x")
+        cluster.client(0).put("torn", "x" * 200)
+        assert all(cluster.client(number).get("torn") for number in range(3))
+        for number, folder in enumerate(folders):
+            cluster.kill(number)
+            segment = folder / "wal/0001.wal"
+            os.truncate(segment, segment.stat().st_size - 100)
+        cluster.restart(0)
+        assert cluster.exit_code(0) == 2
+        assert "raftproof data inspect" in cluster.logs(0)[-1]["msg"]
+
+        assert main(["data", "inspect", *map(str, folders), "--json", str(tmp_path / "report.json")]) == 1
+        report = json.loads((tmp_path / "report.json").read_text())
+        best = folders.index(Path(report["best"]))
+        damaged = folders[best].rename(tmp_path / "damaged")
+        assert main(["data", "salvage", str(damaged), str(folders[best])]) == 0
+
+        cluster.restart(best)
+        assert cluster.exit_code(best) == 2
+        assert "is a salvaged copy" in cluster.logs(best)[-1]["msg"]
+        server = cluster.servers[best]
+        cluster.servers[best] = server._replace(options=(*server.options, "--force-new-cluster"))
+        cluster.restart(best)
+        saved = cluster.client(cluster.leader()).all_keys()
+        assert written.items() <= saved.items()
+        assert report["folders"][best]["store"] == {"revision": len(saved) + 1, "keys": len(saved)}
 
 
 def test_forcing_an_empty_folder_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:

@@ -8,7 +8,7 @@ about 100 ms, as it does etcd's database. The entries are still in the log.
 import zlib
 from pathlib import Path
 
-from raftimpl.node.errors import DiskError
+from raftimpl.node.errors import DamageError, DiskError
 from raftimpl.node.storage.files import File, Files, lacks_descriptor
 from raftimpl.node.storage.wal import LOST_STATE_ADVICE
 
@@ -21,6 +21,17 @@ def encode_index(index: int) -> bytes:
     return encoded + zlib.crc32(encoded).to_bytes(4)
 
 
+def read_index(files: Files, path: Path) -> int | None:
+    """Return the index in the file; None if there is no such file. Raises DiskError."""
+    if path.name not in files.names(path.parent):
+        return None
+    content = files.read(path, max_bytes=len(encode_index(0)))
+    index = int.from_bytes(content[:INDEX_BYTES])
+    if content != encode_index(index):
+        raise DamageError(f"{path} is damaged: delete it; the server then learns its content from the leader")
+    return index
+
+
 class CommitFile:
     """The file of a log that ends at `last_index`. `sync` may run in another thread. All methods raise DiskError."""
 
@@ -29,20 +40,11 @@ class CommitFile:
         self._path = path
         self._file: File | None = None
         self.is_dirty = False
-        self.recovered = self._read(last_index) if path.name in files.names(path.parent) else None
+        self.recovered = read_index(files, path)
         """The index when the file was opened; None in the folder of an earlier version."""
-
-    def _read(self, last_index: int) -> int:
-        content = self._files.read(self._path, max_bytes=len(encode_index(0)))
-        index = int.from_bytes(content[:INDEX_BYTES])
-        if content != encode_index(index):
-            raise DiskError(f"{self._path} is damaged: delete it; the server then learns its content from the leader")
-        if index > last_index:
-            raise DiskError(
-                f"{self._path} has index {index}, but the log ends at {last_index}: it is an old copy."
-                f" {LOST_STATE_ADVICE}"
-            )
-        return index
+        if (self.recovered or 0) > last_index:
+            finding = f"{path} has index {self.recovered}, but the log ends at {last_index}: it is an old copy"
+            raise DamageError(finding, LOST_STATE_ADVICE)
 
     def open(self) -> None:
         """Open the file now, if it exists: later, there may be no free descriptor."""

@@ -8,6 +8,7 @@
     synced         the position up to which the log is durable
     committed      the index up to which the log is known to be committed
     snapshots/     snapshots of the state machine
+    salvaged       only in a copy of a damaged folder, until it has begun a new cluster
 
 `identity` is written last; a folder without it was never fully created.
 
@@ -21,7 +22,7 @@ import asyncio
 import os
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from concurrent.futures import Executor, Future
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from threading import Lock
 from typing import TypeVar
@@ -29,7 +30,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from raftimpl.core.types import InvariantViolationError, MalformedInputError, Persist, Snapshot, Value
-from raftimpl.node.errors import DiskError
+from raftimpl.node.errors import DamageError, DiskError
 from raftimpl.node.records import Member
 from raftimpl.node.storage import wal
 from raftimpl.node.storage.commit_file import CommitFile, encode_index
@@ -54,7 +55,8 @@ WAL = "wal"
 SYNCED = "synced"
 COMMITTED = "committed"
 SNAPSHOTS = "snapshots"
-NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS)
+SALVAGED = "salvaged"
+NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, SALVAGED)
 
 LOST_AND_FOUND = "lost+found"
 """A new file system has this folder in its root, which operators use as the data folder."""
@@ -140,6 +142,7 @@ class DataDir:
         self._files = WaitingFiles(files.system)
         self._lock = lock
         check_owner(files, path / IDENTITY, identity)
+        self.is_salvaged = SALVAGED in files.names(path)
         if EPOCHS not in files.names(path) and EARLIER_EPOCHS in files.names(path):
             files.rename(path / EARLIER_EPOCHS, path / EPOCHS)
         epochs = files.read_json(path / EPOCHS, Epochs)
@@ -147,9 +150,10 @@ class DataDir:
         self._log = wal.WriteAheadLog(files, path / WAL, path / SYNCED, identity)
         self._snapshots = Snapshots(self._files, path / SNAPSHOTS)
         if self._log.records < epochs.records:
-            raise DiskError(
+            raise DamageError(
                 f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the folder was last"
-                f" opened: it is an old copy. {wal.LOST_STATE_ADVICE}"
+                f" opened: it is an old copy",
+                wal.LOST_STATE_ADVICE,
             )
         self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
         self.incarnation = self._epochs.count
@@ -194,7 +198,7 @@ class DataDir:
         except BaseException as error:
             lock.close()
             if isinstance(error, DiskError) and isinstance(error.__cause__, FileNotFoundError):
-                raise DiskError(
+                raise DamageError(
                     f"{error}: restore it from an up-to-date copy; do not start the server without it"
                 ) from error.__cause__
             raise
@@ -267,6 +271,12 @@ class DataDir:
         write_identity(self._files, self.path, members)
         self._peer_epochs.clear()
         self._files.replace_json(self.path / PEERS, self._peer_epochs)
+
+    def end_salvage(self) -> None:
+        """Let a salvaged folder start as an ordinary member. Its new cluster must be durable."""
+        if self.is_salvaged:
+            self._files.remove(self.path / SALVAGED)
+            self._files.sync_folder(self.path)
 
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         return await self._run(self._storing, self._snapshots.save, index, chunks)
@@ -361,16 +371,34 @@ def acquire_lock(files: Files, path: Path) -> File:
         )
     lock = files.open(path / LOCK, os.O_RDWR | os.O_CREAT)
     try:
-        if not lock.lock():
-            pid = b"".join(lock.chunks()).strip().decode("ascii", "replace")
-            holder = f"process {pid}" if pid.isdecimal() else "another process"
-            raise DiskError(f"{path} is in use by {holder}: stop that server first, or use another data folder")
+        take_lock(lock)
         lock.truncate(0)
         lock.write(b"%d\n" % os.getpid(), 0)
     except BaseException:
         lock.close()
         raise
     return lock
+
+
+def take_lock(lock: File) -> None:
+    """Lock the file `lock` of a data folder. Raises DiskError if the folder is in use."""
+    if not lock.lock():
+        pid = next(lock.chunks(), b"").strip().decode("ascii", "replace")
+        holder = f"process {pid}" if pid.isdecimal() else "another process"
+        raise DiskError(f"{lock.path.parent} is in use by {holder}: stop that server first, or use another data folder")
+
+
+@contextmanager
+def empty_folder(files: Files, path: Path) -> Iterator[None]:
+    """Lock a folder, and prepare it for its first data. Raises DiskError if it already contains some."""
+    occupied = DiskError(f"{path} already contains the data of a server: expected an empty or a new folder")
+    if not is_new_folder(path, files.system):  # before the lock, which would change the folder
+        raise occupied
+    with acquire_lock(files, path):
+        if IDENTITY in files.names(path):
+            raise occupied
+        require_no_data(files, path)
+        yield
 
 
 def restore_folder(
@@ -383,10 +411,7 @@ def restore_folder(
     """
     files = Files(system)
     path = path.absolute()
-    with acquire_lock(files, path):
-        if IDENTITY in files.names(path):
-            raise DiskError(f"{path} already contains the data of a server: expected an empty or a new folder")
-        require_no_data(files, path)
+    with empty_folder(files, path):
         name = Snapshots(files, path / SNAPSHOTS).save(RESTORED_INDEX, chunks)
         checksum = name.decode().partition("-")[2]
         members = members_of(checksum)
@@ -408,20 +433,26 @@ def require_no_data(files: Files, path: Path) -> None:
         header = wal.record_at(data, 0, 0)
         has_data = bool(header.fault) or header.end < len(data)
     if has_data:
-        raise DiskError(
+        raise DamageError(
             f"{path / IDENTITY} is missing, but the folder contains data: restore the file; do not start the server"
-            " without it. If `raftproof snapshot restore` was interrupted, remove the folder and repeat the command"
+            " without it",
+            "If a salvage or `raftproof snapshot restore` was interrupted, remove the folder and repeat the command",
         )
     files.sync_parents(path / WAL)
 
 
 def create_folder(files: Files, path: Path, members: Members, hard: wal.HardState = wal.EMPTY_STATE) -> None:
     """Create the files of a data folder, the identity last. `hard` is the state with which the log begins."""
+    create_files(files, path, members, hard)
+    write_identity(files, path, members)
+
+
+def create_files(files: Files, path: Path, members: Members, hard: wal.HardState) -> None:
+    """Create all files of a data folder but the identity."""
     wal.create_log(files, path / WAL, path / SYNCED, members.identity, hard)
     files.replace_json(path / EPOCHS, Epochs())
     files.replace_json(path / PEERS, {})
     files.replace(path / COMMITTED, encode_index(0))
-    write_identity(files, path, members)
 
 
 def write_identity(files: Files, path: Path, members: Members) -> None:
@@ -456,11 +487,26 @@ def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members 
     return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members, owner.generation)
 
 
-def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:
-    """Raise DiskError if a folder belongs to another server, or has another format."""
+def require_not_salvaged(path: Path, system: SystemCalls) -> None:
+    """Raise DiskError for a salvaged folder that has not begun its new cluster."""
+    if SALVAGED in Files(system).names(path):
+        raise DiskError(
+            f"{path} is a salvaged copy, which may lack votes and entries, so it must not join its old cluster: start"
+            " it once with --force-new-cluster (force_new_cluster=True), then add the other servers as new members"
+        )
+
+
+def read_owner(files: Files, path: Path) -> Owner:
+    """Return the content of the file `identity`. Raises DiskError, also for another format."""
     owner = files.read_json(path, Owner)
     if owner.format != wal.FORMAT:
         raise DiskError(f"{path} has format {owner.format}; this version reads format {wal.FORMAT}")
+    return owner
+
+
+def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:
+    """Raise DiskError if a folder belongs to another server, or has another format."""
+    owner = read_owner(files, path)
     for kind, found, expected in (
         ("cluster", owner.cluster, f"{identity.cluster:x}"),
         ("member", owner.member, f"{identity.member:x}"),

@@ -22,7 +22,7 @@ import msgspec
 from raftimpl.net.failures import RateLimitedWarning
 from raftimpl.net.forks import close_private, open_private
 from raftimpl.net.threads import started_pool
-from raftimpl.node.errors import DiskError
+from raftimpl.node.errors import DamageError, DiskError
 
 T = TypeVar("T")
 
@@ -128,9 +128,9 @@ class File:
             self._descriptor = system.open(str(path), flags | os.O_CLOEXEC | os.O_NONBLOCK, 0o600)
         if not flags & os.O_DIRECTORY and not system.is_regular(self._descriptor):
             self.close()
-            raise DiskError(
-                f"{path} is not a regular file, but a folder, a FIFO, a socket or a device. If it has replaced the"
-                " server's own file, restore that file; do not start the server without it"
+            raise DamageError(
+                f"{path} is not a regular file, but a folder, a FIFO, a socket or a device",
+                "If it has replaced the server's own file, restore that file; do not start the server without it",
             )
 
     def write(self, data: bytes, offset: int) -> None:
@@ -140,8 +140,7 @@ class File:
                 rest = memoryview(data)[written:] if written else data
                 written += self._system.pwrite(self._descriptor, rest, offset + written)
 
-    def chunks(self) -> Iterator[bytes]:
-        offset = 0
+    def chunks(self, offset: int = 0) -> Iterator[bytes]:
         while True:
             with disk_errors("read", self.path):
                 chunk = self._system.pread(self._descriptor, CHUNK_BYTES, offset)
@@ -218,10 +217,10 @@ class Files:
         """Return the content of a file. Raises DiskError if it is longer than `max_bytes`."""
         content = bytearray()
         with self.open(path, os.O_RDONLY, "read") as file:
+            if next(file.chunks(max_bytes), None):
+                raise DamageError(f"{path} is damaged: expected at most {max_bytes} bytes")
             for chunk in file.chunks():
                 content += chunk
-                if len(content) > max_bytes:
-                    raise DiskError(f"{path} is damaged: expected at most {max_bytes} bytes")
         return bytes(content)
 
     def replace(self, path: Path, content: bytes) -> None:
@@ -241,10 +240,8 @@ class Files:
                 raise msgspec.DecodeError("the checksum does not match")
             return msgspec.json.decode(line, type=kind)
         except msgspec.DecodeError as error:
-            raise DiskError(
-                f"{path} is damaged: {error}. Restore an undamaged copy of this file; do not start the server without"
-                " it"
-            ) from error
+            advice = "Restore an undamaged copy of this file; do not start the server without it"
+            raise DamageError(f"{path} is damaged: {error}", advice) from error
 
     def replace_json(self, path: Path, value: object) -> None:
         line = msgspec.json.encode(value)

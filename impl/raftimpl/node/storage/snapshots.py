@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import TypeVar
 
 from raftimpl.core.types import MalformedInputError
-from raftimpl.node.errors import DiskError, MissingSnapshotError
+from raftimpl.node.errors import DamageError, MissingSnapshotError
 from raftimpl.node.storage.files import TEMPORARY_SUFFIX, Files
 
 T = TypeVar("T")
@@ -87,7 +87,7 @@ class Snapshots:
     def verify(self, name: bytes) -> None:
         """Raise DiskError if a snapshot of the durable state is missing or damaged."""
         if name not in self.names:
-            raise DiskError(f"{self.path(name)} is missing, but the log needs it. {DAMAGED_SNAPSHOT_ADVICE}")
+            raise DamageError(f"{self.path(name)} is missing, but the log needs it", DAMAGED_SNAPSHOT_ADVICE)
         with contextlib.closing(self._verified(name)) as chunks:
             next(chunks)
 
@@ -107,8 +107,8 @@ class Snapshots:
             for chunk in file.chunks():
                 found.update(chunk)
             if snapshot_name(snapshot_index(name), found.hexdigest()) != name:
-                raise DiskError(
-                    f"{self.path(name)} is damaged: the SHA-256 does not match its name. {DAMAGED_SNAPSHOT_ADVICE}"
+                raise DamageError(
+                    f"{self.path(name)} is damaged: the SHA-256 does not match its name", DAMAGED_SNAPSHOT_ADVICE
                 )
             yield b""
             yield from file.chunks()

@@ -24,8 +24,8 @@ import msgspec
 from raftimpl.codec import ENCODER
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, Entry, InvariantViolationError, Log, Persist, Snapshot, Value
-from raftimpl.node.errors import DiskError
-from raftimpl.node.storage.files import MAX_FILE_BYTES, TEMPORARY_SUFFIX, File, Files, lacks_descriptor
+from raftimpl.node.errors import DamageError, DiskError
+from raftimpl.node.storage.files import CHUNK_BYTES, MAX_FILE_BYTES, TEMPORARY_SUFFIX, File, Files, lacks_descriptor
 
 FORMAT = 1
 """The version of this format. Folders with another version are refused."""
@@ -42,7 +42,7 @@ LOST_STATE_ADVICE = (
     "This data was fsynced, so other servers may rely on votes and entries that are now lost. The cluster works without"
     " this server while a majority runs. Do not restart this server with a truncated, empty or older data folder:"
     " acknowledged writes could be lost. Restore an undamaged copy of exactly this file if there is one; otherwise"
-    " leave this server off"
+    " leave this server off, remove it from the cluster, and add a new member"
 )
 """What to do with a server that has lost a part of its durable state; this follows from Raft."""
 
@@ -247,8 +247,24 @@ def segment_path(folder: Path, number: int) -> Path:
     return folder / f"{number:04}{SEGMENT_SUFFIX}"
 
 
+def segment_number(name: str) -> int | None:
+    """Return the number in the name of a segment; None for other names."""
+    stem = name.removesuffix(SEGMENT_SUFFIX)
+    return int(stem) if stem.isdecimal() and segment_path(Path(), int(stem)).name == name else None
+
+
 def damaged(path: Path, offset: int, reason: str) -> DiskError:
-    return DiskError(f"{path} is damaged at offset {offset}: {reason}. {LOST_STATE_ADVICE}")
+    return DamageError(f"{path} is damaged at offset {offset}: {reason}", LOST_STATE_ADVICE)
+
+
+def read_position(files: Files, synced: Path) -> Position:
+    """Return the content of the file `synced`. Raises DiskError."""
+    if synced.name not in files.names(synced.parent):
+        raise damaged(synced, 0, "the file is missing")
+    position = decode_position(files.read(synced, CHUNK_BYTES))
+    if position is None:
+        raise damaged(synced, 0, "the checksum does not match")
+    return position
 
 
 class RecoveredLog:
@@ -285,12 +301,13 @@ class RecoveredLog:
 
     def _segment_numbers(self, folder: Path) -> list[int]:
         """Return the sorted numbers of the segments in a folder. Raises DiskError if one is missing."""
-        names = self._files.names(folder)
-        stems = [name.removesuffix(SEGMENT_SUFFIX) for name in names if name.endswith(SEGMENT_SUFFIX)]
-        for stem in stems:
-            if not (stem.isdecimal() and f"{int(stem):04}" == stem):
-                raise DiskError(f"{folder / stem}{SEGMENT_SUFFIX} is not a log segment: move it out of this folder")
-        numbers = sorted(map(int, stems))
+        numbers = []
+        for name in self._files.names(folder):
+            if (number := segment_number(name)) is not None:
+                numbers.append(number)
+            elif name.endswith(SEGMENT_SUFFIX):
+                raise DamageError(f"{folder / name} is not a log segment: move it out of this folder")
+        numbers.sort()
         if not numbers:
             raise damaged(segment_path(folder, 1), 0, "the segment is missing")
         for number, following in itertools.pairwise(numbers):
@@ -361,15 +378,16 @@ class RecoveredLog:
         """Return the error for an invalid segment header. The advice depends on whether the segment was fsynced."""
         if number <= self._synced.segment:
             return damaged(path, 0, reason)
-        return DiskError(
-            f"{path} is damaged at offset 0, or does not belong there: {reason}. Fsynced data is recorded only up to"
-            f" segment {self._synced.segment}. {UNKNOWN_SEGMENT_ADVICE}"
+        return DamageError(
+            f"{path} is damaged at offset 0, or does not belong there: {reason}",
+            f"Fsynced data is recorded only up to segment {self._synced.segment}. {UNKNOWN_SEGMENT_ADVICE}",
         )
 
     def _wrong_position(self, path: Path) -> DiskError:
-        return DiskError(
+        return DamageError(
             f"the file `synced` (record {self._synced.record}, segment {self._synced.segment}, offset"
-            f" {self._synced.offset}) does not match {path}: one of them is an old copy. {LOST_STATE_ADVICE}"
+            f" {self._synced.offset}) does not match {path}: one of them is an old copy",
+            LOST_STATE_ADVICE,
         )
 
 
@@ -407,12 +425,7 @@ class WriteAheadLog:
         self._folder = folder
         self._identity = identity
         self._synced_path = synced
-        if synced.name not in files.names(synced.parent):
-            raise damaged(synced, 0, "the file is missing")
-        position = decode_position(files.read(synced))
-        if position is None:
-            raise damaged(synced, 0, "the checksum does not match")
-        self.recovered = RecoveredLog(files, folder, identity, position)
+        self.recovered = RecoveredLog(files, folder, identity, read_position(files, synced))
         """The content of the log when it was opened."""
         self._segments = list(self.recovered.segments)
         self._end = self.recovered.end

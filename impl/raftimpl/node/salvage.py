@@ -1,0 +1,131 @@
+"""Copy the usable data of a damaged data folder into a new one, which can only begin a new cluster.
+
+The copy may lack votes and entries that other servers rely on. So it has the file `salvaged`, and a server refuses to
+start with it, except to force a new cluster. The state machine is not needed: commands and snapshots stay bytes.
+"""
+
+from collections.abc import Iterable, Iterator
+from contextlib import closing
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from msgspec.structs import replace
+
+from raftimpl.core.types import Configuration, Log, MalformedInputError, Persist
+from raftimpl.node.driver.snapshotter import load_replica
+from raftimpl.node.errors import ConfigurationError, DiskError
+from raftimpl.node.records import Member
+from raftimpl.node.replica import NewMachine, Replica
+from raftimpl.node.storage import data_dir, wal
+from raftimpl.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, Files, SystemCalls
+from raftimpl.node.storage.inspection import Inspection
+from raftimpl.node.storage.snapshots import Snapshots
+from raftimpl.steps import Steps
+
+
+class UnknownMachine:
+    """A `SteppedMachine` that ignores all commands. Its replica still has the members and the numbers of batches."""
+
+    command_type: Any = msgspec.Raw
+    skips_invalid_commands = True
+    size = 0
+
+    def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[None]:
+        yield
+
+    def tidy_in_steps(self) -> None:
+        return None
+
+    def snapshot_in_pieces(self) -> Iterator[bytes]:
+        return iter(())
+
+    def restore_from_pieces(self, pieces: Iterable[bytes]) -> None:
+        return None
+
+
+def salvaged_replica(found: Inspection, new_machine: NewMachine) -> Replica:
+    """Return the state after all entries that can be saved.
+
+    Raises MalformedInputError if the snapshot is not one of this machine, StateMachineError, and DiskError.
+    """
+    name = found.log.snapshot.content
+    replica = Replica(new_machine)
+    if name and found.snapshots:
+        replica = load_replica(name, found.snapshots.read(name), new_machine)
+    for index, entry in enumerate(found.log.entries, found.log.first_index):
+        replica.apply(index, entry.command, is_awaited=False, configuration=entry.configuration)
+    return replica
+
+
+def salvage(found: Inspection, target: Path, name: str | None = None, system: SystemCalls = SYSTEM_CALLS) -> Member:
+    """Create a data folder with the log that an inspection has found; return its server.
+
+    `name` is that of the server; it is needed only if the file `identity` is lost. Raises ConfigurationError for an
+    invalid `name` or `target`. Raises DiskError if nothing can be saved, or if the target contains data.
+    """
+    if target.resolve().is_relative_to(found.path.resolve()):
+        raise ConfigurationError(f"invalid target {target}: expected a new folder outside {found.path}")
+    if not found.log.last_index:
+        raise DiskError(
+            f"nothing in {found.path} can be saved: it has no intact snapshot, and no log from entry 1. Use the folder"
+            " of another server, or a backup"
+        )
+    try:
+        replica = salvaged_replica(found, UnknownMachine)
+    except MalformedInputError as error:
+        raise DiskError(f"this version cannot read the snapshot in {found.path}: {error}") from error
+    log = found.log if found.knows_last_term else with_configuration(found, replica)
+    members = found.members or new_identity(found.path, log, replica, name, system)
+    if name not in (None, members.me.name):
+        raise ConfigurationError(f"invalid name {name!r}: {found.path} belongs to {members.me.name}")
+    # Batches of an incarnation that the log already has would be skipped as repeated ones.
+    incarnation, _ = replica.sessions.get(members.number, (0, 0))
+
+    files = Files(system)
+    target = target.absolute()
+    with data_dir.empty_folder(files, target):
+        if log.snapshot.content and found.snapshots:
+            chunks = found.snapshots.read(log.snapshot.content)
+            Snapshots(files, target / data_dir.SNAPSHOTS).save(log.snapshot.last_included_index, chunks)
+        term = max(found.current_term, log.last_term)
+        hard = wal.HardState(term, None, log.snapshot, log.snapshot.last_included_index)
+        data_dir.create_files(files, target, members, hard)
+        write_entries(files, target, members.identity, log, term)
+        files.replace_json(target / data_dir.EPOCHS, data_dir.Epochs(max(found.openings, incarnation)))
+        files.replace(target / data_dir.SALVAGED, b"This folder can only begin a new cluster.\n")
+        data_dir.write_identity(files, target, members)
+    return members.me
+
+
+def with_configuration(found: Inspection, replica: Replica) -> Log:
+    """Return a snapshot whose record is lost, with all servers that it knows. The new cluster will remove them."""
+    if not replica.last_change:
+        return found.log
+    founders = range(found.members.founders if found.members else 1)
+    known = Configuration(frozenset({*founders, *replica.sessions, *replica.members}))
+    return Log(snapshot=replace(found.log.snapshot, configuration=known))
+
+
+def new_identity(path: Path, log: Log, replica: Replica, name: str | None, system: SystemCalls) -> data_dir.Members:
+    """Return an identity in place of a lost one: an unused number, and new ids, which all old servers refuse."""
+    if not name:
+        raise ConfigurationError(f"{path / data_dir.IDENTITY} is lost: expected the name of the server (--name)")
+    last = log.configuration_at(log.last_index)
+    number = 1 + max(last.members | last.removed if last else replica.sessions, default=0)
+    founders = 1 if last else number  # they count only until the first change
+    me = Member(number, system.random.randrange(1, 2**64), name, ())
+    return data_dir.Members(system.random.randrange(1, 2**64), number, founders, (me,))
+
+
+def write_entries(files: Files, path: Path, identity: wal.Identity, log: Log, term: int) -> None:
+    """Append the entries of a log to the new log in a data folder, durably."""
+    with closing(wal.WriteAheadLog(files, path / data_dir.WAL, path / data_dir.SYNCED, identity)) as new_log:
+        new_log.repair()
+        batch_bytes = 0
+        for index, entry in enumerate(log.entries, log.first_index):
+            new_log.append(Persist(term, None, index, (entry,)))
+            batch_bytes += len(entry.command or b"")
+            if batch_bytes >= CHUNK_BYTES or index == log.last_index:
+                new_log.write(new_log.take_batch())
+                batch_bytes = 0
