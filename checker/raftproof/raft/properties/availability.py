@@ -5,6 +5,7 @@ search then looks for one behaviour in which they commit a new write. `raftproof
 search for any number of failures. `has_live_quorum` says which survivors are enough while the members change.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from itertools import combinations
@@ -40,6 +41,12 @@ Situation = tuple[Node | None, ...]
 
 TICK_EVERY = 256
 """Number of visited states between two checks of the time."""
+
+MAX_CALM_ROUNDS = 6
+"""Timeouts and writes in one behaviour of `CalmContinuations`."""
+
+MAX_CALM_STEPS = 200
+"""Steps after each of them; further messages are lost."""
 
 Nodes = tuple[Node, ...]
 
@@ -167,6 +174,55 @@ def order_of(state: GlobalState, successor: Successor) -> tuple[bool, bool, bool
     )
 
 
+class CalmContinuations:
+    """Tries only the behaviours in which all messages arrive, in order, before the next timeout or write.
+
+    One of these few behaviours usually reaches the goal, and those from different situations soon meet. If none does,
+    the answer is unknown, and `Continuations` must decide.
+    """
+
+    def __init__(self, bounds: Bounds, variant: type[Raft]) -> None:
+        self._survivor = Survivor(bounds.raft(variant), bounds)
+        self._step = cache(self._survivor.step)
+        self._writes_within = cache(self._search)
+
+    def finds_write(self, situation: Situation) -> bool:
+        """Return whether one of the behaviours commits a new write."""
+        try:
+            return self._writes_within(situation, MAX_CALM_ROUNDS)
+        except Exception:  # the complete search reports errors of the rules
+            return False
+
+    def _search(self, situation: Situation, rounds: int) -> bool:
+        servers = [node.server for node in situation if node is not FAILED]
+        servers.sort(key=lambda server: (server.log.last_term, server.log.last_index), reverse=True)
+        for server in servers:
+            for input in self._survivor.inputs(situation[server.id]):
+                after, is_goal = self._round(situation, server.id, input)
+                if is_goal:
+                    return True
+                may_continue = rounds > 1 and after != situation and not isinstance(input, core.ClientRequest)
+                if may_continue and self._writes_within(after, rounds - 1):
+                    return True
+        return False
+
+    def _round(self, situation: Situation, pid: int, input: ModelInput) -> tuple[Situation, bool]:
+        """Give an input, and deliver the messages that follow. Return the servers, and whether the goal is reached."""
+        nodes = list(situation)
+        queue: deque[tuple[int, ModelInput | Deliver]] = deque([(pid, input)])
+        for _ in range(MAX_CALM_STEPS):
+            if not queue:
+                break
+            receiver, given = queue.popleft()
+            step = self._step(nodes[receiver], given)
+            if isinstance(step, Step):
+                if isinstance(input, core.ClientRequest) and reaches_goal(step):
+                    return tuple(nodes), True
+                nodes[receiver] = step.state  # type: ignore[call-overload]
+                queue += [(to, Deliver(receiver, message)) for to, message in step.sends]
+        return tuple(nodes), False
+
+
 def reaches_goal(step: Step | None) -> bool:
     """Return whether a leader applies the new write in this step."""
     if step is None:
@@ -180,10 +236,11 @@ def reaches_goal(step: Step | None) -> bool:
 def availability_property(bounds: Bounds, variant: type[Raft] = Raft) -> Property:
     """Return the property that any live quorum can commit a new write. It searches in each state."""
     continuations = Continuations(bounds, variant, lambda: None)
+    calm = CalmContinuations(bounds, variant)
 
     @cache
     def is_stuck(situation: Situation) -> bool:
-        return continuations.search(situation) is None
+        return not calm.finds_write(situation) and continuations.search(situation) is None
 
     def explain(nodes: Nodes, committed: core.Entries) -> str | None:
         try:
