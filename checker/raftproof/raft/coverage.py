@@ -33,8 +33,9 @@ CORE = {module.__name__: module for module in (raft, flow, members)}
 OPTIONS = {
     r"joint|outgoing": "--changes 1 --joint",
     r"pre_?vote|ignores_candidate": "--pre-vote",
+    r"must_campaign": "--changes 2 --spares 1 --learners --terms 4",
     r"transfer|timeout_?now|take_over": "--transfers 1 --terms 2",
-    r"check_?quorum|step_down": "--quorum-timeouts 1",
+    r"check_?quorum|step_down_in_term": "--quorum-timeouts 1",
     r"snapshot|compact|restored|installed": "--compactions 1 --heartbeats 1",
     r"readindex|read\.origin|read_index_response": "--reads 1 --forwarding",
     r"(\b|_)read": "--reads 1",

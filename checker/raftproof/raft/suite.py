@@ -50,6 +50,11 @@ MAX_ALARM_S = 10**8
 S0_LEADS = {1: 0}
 S0_THEN_S1 = {1: 0, 2: 1}
 
+PROMOTION = Bounds(
+    entries=0, changes=2, spares=1, learners=True, promotions_only=True, candidates=S0_THEN_S1, cut=((0, 2), (2, 3))
+)
+"""s0 promotes the learner s3, and s2 can elect s1 without that entry. No smaller cluster can lose a promotion."""
+
 SUITE = (
     Exploration(
         "one server",
@@ -162,6 +167,11 @@ SUITE = (
         also=(PROGRESS,),
     ),
     Exploration(
+        "a removal and a restart",
+        Bounds(servers=1, entries=0, changes=2, spares=1, crashes=1),
+        also=(PROGRESS, AVAILABILITY),
+    ),
+    Exploration(
         "learners and snapshots",
         Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True, compactions=1, candidates=S0_LEADS),
         also=(PROGRESS,),
@@ -200,6 +210,12 @@ SUITE = (
     ),
     Exploration("members and snapshots", Bounds(entries=0, changes=1, compactions=1, candidates=S0_THEN_S1)),
     Exploration("snapshots and elections", Bounds(compactions=1, heartbeats=1, candidates=S0_THEN_S1)),
+    Exploration("a promotion is undone", PROMOTION, also=(AVAILABILITY,)),
+    Exploration(
+        "a learner leads",
+        replace(PROMOTION, terms=4, candidates={1: 0, 2: 1, 3: 0, 4: 3}),
+        ("A learner leads, commits and steps down",),
+    ),
 )
 """Short explorations come first, so that most bugs are reported within seconds."""
 

@@ -83,6 +83,15 @@ def refuses_stale_log(before: Node, input: Any, step: Any) -> bool:
     return is_behind and request.term == after.current_term and after.voted_for is None
 
 
+def learner_steps_down(before: Node, _: Any, step: Any) -> bool:
+    """Return whether a leader that is a learner commits an entry, and becomes a follower."""
+    was = before.server
+    members = was.log.configuration_at(was.log.last_index)
+    is_learner = members is not None and was.id in members.learners
+    commits = step.state.server.commit_index > was.commit_index and step.state.server.current_term == was.current_term
+    return is_learner and is_leader(before) and commits and not is_leader(step.state)
+
+
 def installs_snapshot(before: Node, input: Any, step: Any) -> bool:
     return is_delivery(input, core.InstallSnapshot) and step.state.server.log.snapshot != before.server.log.snapshot
 
@@ -202,7 +211,9 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
     return (
         witness(
             "A server joins, and its vote decides an election",
-            lambda bounds: bounds.changes >= 1 and bounds.spares >= 1 and bounds.terms >= 2,
+            lambda bounds: (
+                bounds.changes >= (2 if bounds.promotions_only else 1) and bounds.spares >= 1 and bounds.terms >= 2
+            ),
             lambda before, input, step: (
                 is_delivery(input, core.RequestVoteResponse)
                 and input.sender >= servers
@@ -212,7 +223,7 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
         ),
         witness(
             "A leader removes itself",
-            lambda bounds: bounds.changes >= 1 and bounds.servers >= 2,
+            lambda bounds: bounds.changes >= 1 and bounds.servers >= 2 and not bounds.promotions_only,
             lambda before, _, step: (
                 is_leader(before)
                 and any(
@@ -220,6 +231,12 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
                     for entry in applied(step.state)
                 )
             ),
+        ),
+        witness(
+            "A learner leads, commits and steps down",
+            # A term each for the promotion, for a leader that lacks it, for the refused candidate, and for the learner.
+            lambda bounds: bounds.promotions_only and bounds.changes >= 2 and bounds.servers >= 3 and bounds.terms >= 4,
+            learner_steps_down,
         ),
         witness(
             "Joint consensus ends",
@@ -230,7 +247,9 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
         ),
         witness(
             "A server is replaced",
-            lambda bounds: bounds.changes >= 2 and bounds.spares >= 1 and bounds.servers >= 2,
+            lambda bounds: (
+                bounds.changes >= 2 and bounds.spares >= 1 and bounds.servers >= 2 and not bounds.promotions_only
+            ),
             lambda _, entries: any(
                 entry.configuration and entry.configuration.removed and joined(entry.configuration) for entry in entries
             ),
