@@ -9,12 +9,13 @@ The names in `__all__` are public. The layers behind them, from the top; each im
     configuration            the options, and the members of a new cluster
     storage/, membership     the data folder, with the log and the snapshots; the rules for changes of the members
     replica                  applies each batch of commands once to the state machine
-    machine, records, errors, limits
+    machine, request_ids, records, errors, limits
 """
 
 from raftimpl.net.tls import TlsFiles
 from raftimpl.node.api import Leadership, Node, NodeStatus
 from raftimpl.node.errors import (
+    AlreadyAppliedError,
     ConfigurationError,
     DiskError,
     OutcomeUnknownError,
@@ -29,6 +30,7 @@ from raftimpl.node.machine import StateMachine, SteppedMachine
 from raftimpl.node.records import Member
 
 __all__ = [
+    "AlreadyAppliedError",
     "ConfigurationError",
     "DiskError",
     "Leadership",

@@ -184,17 +184,8 @@ class Node(Generic[Machine]):
 
     async def _run(self, resources: AsyncExitStack) -> None:
         async with resources:
-            for work in (self._begin_session(), self._complete_join()):
-                resources.callback(asyncio.create_task(work).cancel)
+            resources.callback(asyncio.create_task(self._complete_join()).cancel)
             await self.driver.run()
-
-    async def _begin_session(self) -> None:
-        """Commit an empty batch. It tells servers that never meet this one that it has run."""
-        while self.driver.state.id not in self.driver.replica.sessions:
-            with suppress(RequestFailedError):
-                await self.driver.confirm_read()  # without a leader, the batch would count as a pending command
-                await self.driver.propose_nothing()
-            await asyncio.sleep(self.driver.timing.heartbeat_interval)
 
     async def _complete_join(self) -> None:
         """Publish the name of a new server. Then request its promotion, unless it was added to remain a learner."""
@@ -252,18 +243,32 @@ class Node(Generic[Machine]):
 
     # Commands and reads
 
-    async def propose(self, command: Any) -> Any:
+    async def propose(self, command: Any, *, request_id: str | None = None) -> Any:
         """Commit a command, and return the result of `apply` at this node.
 
-        The node repeats it after lost messages and elections; it is applied at most once. Concurrent commands are
-        applied in any order. One of another type than `apply` takes is refused, with the reason INVALID_COMMAND.
+        The node repeats it after lost messages and elections; it is applied at most once. After a timeout or a
+        cancellation, the node never sends it again. Concurrent commands are applied in any order.
+
+        Args:
+            command: A value of the type that `apply` takes.
+            request_id: A unique string of at most 128 bytes, such as a UUID. If the id is among the last
+                `Limits.request_ids` that the cluster has applied, the command is not applied, and the call returns the
+                first result. So a retry with the same id is safe, at any node (thesis 6.3).
+
+        Raises:
+            RequestRefusedError: This call has had no effect; for example, the command has another type.
+            OutcomeUnknownError: It may have. Retry with the same `request_id`, or let `read` at this node decide.
+            AlreadyAppliedError: An earlier call with this `request_id` has, and its result was not kept.
         """
-        return await self.driver.propose(command)
+        return await self.driver.propose(command, request_id)
 
     async def read(self) -> Machine:
         """Return the state machine, once it has all commands that were committed before the call (thesis 6.4).
 
-        So the read is linearizable. Do not change the machine, and do not keep it: a snapshot replaces the object.
+        So the read is linearizable. It also decides each command that has timed out or was cancelled at this node
+        before, even before a restart: the machine has the command, or never will.
+
+        Do not change the machine, and do not keep it: a snapshot replaces the object.
         """
         await self.driver.confirm_read()
         self.driver.require_running()  # a later command may have left the machine half changed

@@ -71,6 +71,9 @@ class Reason(enum.Enum):
     STOPPED = "the node has stopped"
     TRANSFER_TIMED_OUT = "no other node has become the leader in time"
 
+    # An earlier attempt has taken effect
+    ALREADY_APPLIED = "the command was applied before, and its result was not kept"
+
 
 class RequestFailedError(RaftError):
     """A request to a node has failed, for a `reason`."""
@@ -89,4 +92,11 @@ class RequestRefusedError(RequestFailedError):
 
 
 class OutcomeUnknownError(RequestFailedError):
-    """The request may have taken effect, or may do so later, at most once. To repeat it is to make another request."""
+    """The request may have taken effect, or may still do so, at most once. The node does not send it again.
+
+    For a command, the next `Node.read` at the same node decides: it has the command, or the command is never applied.
+    """
+
+
+class AlreadyAppliedError(RequestFailedError):
+    """A command with this request id was applied. Its result was too large to keep, or msgspec cannot encode it."""

@@ -32,6 +32,9 @@ class Limits(NamedTuple):
     - `unapplied_rounds`: rounds whose committed entries wait for the state machine
     - `snapshot_entries`, `snapshot_bytes`: log entries or bytes between snapshots
     - `catch_up_entries`, `catch_up_bytes`: older entries to keep, so that slow followers do not need a whole snapshot
+    - `retained_entries`, `retained_bytes`: by how much a leader's log may exceed its usual size while a connected
+      follower still needs the entries, as after a snapshot. The limit in bytes is at least the size of the state
+    - `request_ids`: how many of the latest request ids the cluster remembers; give all nodes the same number
     """
 
     batch_requests: int = 512
@@ -47,3 +50,6 @@ class Limits(NamedTuple):
     snapshot_bytes: int = 64 << 20
     catch_up_entries: int = 1_000
     catch_up_bytes: int = 16 << 20
+    retained_entries: int = 200_000
+    retained_bytes: int = 256 << 20
+    request_ids: int = 100_000

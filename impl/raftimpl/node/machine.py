@@ -45,7 +45,8 @@ class StateMachine(Protocol):
         The annotation of `command` is the type of all commands: anything that msgspec can decode, such as a dataclass
         or a union of tagged Structs. The new state and the result must depend on the state and the command alone: not
         on clocks, random numbers, files, or the order of a set. An exception stops the node; to refuse a command,
-        return a value that says so. The client gets a deep copy of the result.
+        return a value that says so. The client gets a deep copy of the result. The annotation of the result says how
+        to decode it for a retry with a request id.
         """
 
     def snapshot(self) -> bytes:
@@ -57,7 +58,10 @@ class StateMachine(Protocol):
 
 @runtime_checkable
 class SteppedMachine(Protocol):
-    """A state machine for large commands and states, such as etcd's store: no call holds up the event loop for long."""
+    """A state machine for large commands and states, such as etcd's store: no call holds up the event loop for long.
+
+    An optional attribute `result_type` says how to decode results for retries with a request id.
+    """
 
     command_type: Any
 
@@ -153,6 +157,16 @@ def command_type_of(machine: object) -> Any:
             f"{name_of(machine)}.apply: expected one parameter, of a type that msgspec can decode: {error}"
         ) from error
     return command_type
+
+
+def result_type_of(machine: object) -> Any:
+    """Return the type of the results: the attribute `result_type`, or the annotation of `apply`, or else Any."""
+    try:
+        result_type = getattr(machine, "result_type", None) or get_type_hints(machine.apply)["return"]  # type: ignore[attr-defined]
+        msgspec.msgpack.Decoder(result_type)
+    except (AttributeError, KeyError, NameError, TypeError):
+        return Any
+    return result_type
 
 
 class CommandEncoder:

@@ -40,6 +40,26 @@ class Batch(Record, Generic[Command], frozen=True):
     commands: tuple[Command, ...]
 
 
+class BatchWithIds(Batch[Command], Generic[Command], frozen=True, tag="Batch"):
+    """A batch with the request ids of some commands, by their positions. Every `Batch` decodes as one.
+
+    `window` is the number of request ids to remember. It is in the log, because all replicas must forget the same ones.
+    An earlier version stops at the unknown fields. It would skip a record with another tag, and then differ.
+    """
+
+    request_ids: dict[int, str] = {}
+    window: Annotated[int, msgspec.Meta(ge=0)] = 0
+
+    def as_sent(self) -> Batch[Command]:
+        return self if self.request_ids else Batch(self.origin, self.incarnation, self.sequence, self.commands)
+
+
+class ClusterId(Record, frozen=True):
+    """The content of a log entry that gives a new cluster its random id. Earlier versions skip it."""
+
+    id: Annotated[int, msgspec.Meta(gt=0)]
+
+
 class MemberChange(Record, frozen=True):
     """The content of a log entry that changes one member: the member after the change.
 
@@ -62,15 +82,19 @@ class Sessions(Record, frozen=True):
     """The beginning of a snapshot: the last applied index, and (origin, incarnation, sequence) of the last batches.
 
     `members` are those that have changed since the cluster began, `last_change` is the index of the last change.
+    `requests` are the latest request ids with their results. Earlier versions ignore them, and the `cluster_id`.
     """
 
     applied_index: int
     sessions: tuple[tuple[int, int, int], ...]
     members: tuple[Member, ...] = ()
     last_change: int = 0
+    cluster_id: int | None = None
+    requests: tuple[tuple[str, bytes | None], ...] = ()
 
 
 decode_envelope = decoder(Batch[msgspec.Raw], "invalid batch")
+decode_cluster_id = decoder(ClusterId, "invalid cluster id")
 decode_member_change = decoder(MemberChange, "invalid member change")
 decode_voters_change = decoder(VotersChange, "invalid change of the voters")
 decode_sessions = decoder(Sessions, "invalid snapshot: expected a Sessions record first")

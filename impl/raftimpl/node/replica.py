@@ -1,7 +1,8 @@
 """One copy of the replicated state: the state machine, the members, and the number of each server's last batch.
 
 A server combines its clients' commands into numbered batches. A batch that occurs twice in the log is recognized by its
-number and skipped the second time (thesis, section 6.3). So is one that a later batch has overtaken.
+number and skipped the second time (thesis, section 6.3). So is one that a later batch has overtaken. A command
+that a client has sent twice is recognized by its request id, if it has one.
 """
 
 import reprlib
@@ -16,8 +17,17 @@ from msgspec.structs import replace
 from raftimpl.codec import ENCODER, decoder
 from raftimpl.core.types import Configuration, InvariantViolationError, MalformedInputError
 from raftimpl.node.errors import StateMachineError
-from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of
-from raftimpl.node.records import Batch, Member, Sessions, decode_envelope, decode_member_change, decode_sessions
+from raftimpl.node.machine import InOneStep, SteppedMachine, dropped_field, failure, name_of, result_type_of
+from raftimpl.node.records import (
+    BatchWithIds,
+    Member,
+    Sessions,
+    decode_cluster_id,
+    decode_envelope,
+    decode_member_change,
+    decode_sessions,
+)
+from raftimpl.node.request_ids import AppliedRequests
 from raftimpl.steps import Steps, result_of
 
 MAX_INCARNATION_INCREASE = 2**32
@@ -60,7 +70,18 @@ class Replica:
         """The members that have changed since the cluster began, by number."""
         self.last_change = 0
         """The index of the last entry that has changed them."""
-        self.decode_batch = decoder(Batch[self.stepped.command_type], "invalid batch")  # type: ignore[name-defined]
+        self.cluster_id: int | None = None
+        """None before the first entries, and in a cluster that an earlier version has founded."""
+        self.requests = AppliedRequests(result_type_of(self.machine))
+        self.decode_batch = decoder(BatchWithIds[self.stepped.command_type], "invalid batch")  # type: ignore[name-defined]
+
+    @property
+    def awaits_cluster_id(self) -> bool:
+        """Whether a ClusterId takes effect: only the first one does, and only before all batches.
+
+        So a snapshot of an earlier version, which drops the id, cannot lead to a second one.
+        """
+        return self.cluster_id is None and not self.sessions
 
     def apply(
         self, index: int, content: bytes | None, is_awaited: bool = True, configuration: Configuration | None = None
@@ -80,7 +101,7 @@ class Replica:
         `configuration` is that of an entry that changes it. Between the steps, the machine may be read, but
         `to_snapshot` must not be called. Unless the entry `is_awaited`, no client of this server needs the results.
 
-        Returns None for a no-op, a change of the members, and an invalid batch, which all servers skip. Raises
+        Returns None for all entries but batches, and for an invalid batch, which all servers skip. Raises
         StateMachineError. Raises InvariantViolationError for any other index: applying an entry twice, or skipping one,
         would make this replica differ.
         """
@@ -91,17 +112,20 @@ class Replica:
             self._change_members(index, content, configuration)
         elif batch := self._batch_in(content):
             applied = yield from self._apply_batch(batch, is_awaited)
+        elif self.awaits_cluster_id:
+            with suppress(MalformedInputError):
+                self.cluster_id = decode_cluster_id(content or b"").id
         self.applied_index = index
         return applied
 
-    def _batch_in(self, content: bytes | None) -> Batch[Any] | None:
+    def _batch_in(self, content: bytes | None) -> BatchWithIds[Any] | None:
         try:
             batch = self.decode_batch(content or b"")
         except MalformedInputError as error:
             if self.stepped.skips_invalid_commands or not is_batch(content):
                 return None
             raise self._unknown_command(str(error)) from error
-        if not self.stepped.skips_invalid_commands and (field := dropped_field(content or b"", batch)):
+        if not self.stepped.skips_invalid_commands and (field := dropped_field(content or b"", batch.as_sent())):
             raise self._unknown_command(f"unknown field {field}")
         return batch
 
@@ -111,7 +135,7 @@ class Replica:
             f" know: {why}. Start the node with a version that accepts all commands in its log"
         )
 
-    def _apply_batch(self, batch: Batch[Any], is_awaited: bool) -> Steps[Applied | None]:
+    def _apply_batch(self, batch: BatchWithIds[Any], is_awaited: bool) -> Steps[Applied | None]:
         number = (batch.incarnation, batch.sequence)
         last = self.sessions.get(batch.origin)
         last_incarnation, _ = last or NO_BATCH
@@ -121,12 +145,20 @@ class Replica:
             return Applied(batch.origin, *number, (), is_repeated=True)
         self.sessions[batch.origin] = number
         results = []
-        for command in batch.commands:
+        for position, command in enumerate(batch.commands):
+            request_id = batch.request_ids.get(position)
+            if request_id is not None and request_id in self.requests.results:
+                results.append(self.requests.answer_to_retry(request_id))
+                continue
             try:
-                results.append((yield from self.stepped.apply_in_steps(command, is_awaited)))
+                # The retry of a request may come to any node, so all of them need the result.
+                result = yield from self.stepped.apply_in_steps(command, is_awaited or request_id is not None)
             except (Exception, CancelledError) as error:
                 doing = f"apply {reprlib.repr(command)} in entry {self.applied_index + 1}"
                 raise failure(self.machine, doing, error) from error
+            if request_id is not None:
+                self.requests.add(request_id, result, batch.window)
+            results.append(result)
         return Applied(batch.origin, *number, tuple(results), is_repeated=False)
 
     def _change_members(self, index: int, content: bytes | None, configuration: Configuration) -> None:
@@ -146,7 +178,11 @@ class Replica:
     def to_snapshot(self) -> Iterator[bytes]:
         """Return the encoded state, in pieces. The replica may change before they are read."""
         sessions = tuple((origin, *number) for origin, number in self.sessions.items())
-        first = ENCODER.encode(Sessions(self.applied_index, sessions, tuple(self.members.values()), self.last_change))
+        members = tuple(self.members.values())
+        requests = tuple(self.requests.results.items())
+        first = ENCODER.encode(
+            Sessions(self.applied_index, sessions, members, self.last_change, self.cluster_id, requests)
+        )
         return chain((len(first).to_bytes(LENGTH_BYTES) + first,), self.stepped.snapshot_in_pieces())
 
 
@@ -174,4 +210,6 @@ def from_snapshot(pieces: Iterable[bytes], new_machine: NewMachine) -> Replica:
     replica.sessions = {origin: (incarnation, sequence) for origin, incarnation, sequence in first.sessions}
     replica.members = {member.number: member for member in first.members}
     replica.last_change = first.last_change
+    replica.cluster_id = first.cluster_id
+    replica.requests.results.update(first.requests)
     return replica

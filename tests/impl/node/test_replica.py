@@ -90,7 +90,7 @@ def test_entries_must_be_applied_in_order(index: int) -> None:
 
 @given(BATCHES)
 def test_batches_are_decoded_unchanged(batch: Batch) -> None:
-    assert decode_batch(encode_batch(batch)) == batch
+    assert decode_batch(encode_batch(batch)).as_sent() == batch
 
 
 @given(st.binary(max_size=40))

@@ -12,6 +12,7 @@ It stops if an invariant is broken, or the disk or the state machine fails: `run
 import asyncio
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
+from functools import partial
 from random import Random
 from typing import Any
 
@@ -39,8 +40,16 @@ from raftimpl.node.errors import (
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import CommandEncoder
 from raftimpl.node.membership import Proposal, Roster, is_current, outruns_joiner, roster_of
-from raftimpl.node.records import Member, MemberChange, VotersChange, decode_member_change, decode_voters_change
+from raftimpl.node.records import (
+    ClusterId,
+    Member,
+    MemberChange,
+    VotersChange,
+    decode_member_change,
+    decode_voters_change,
+)
 from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
+from raftimpl.node.request_ids import require_valid_request_id
 from raftimpl.steps import Steps
 
 LEADERLESS_ELECTION_TIMEOUTS = 3
@@ -108,9 +117,9 @@ class Driver:
         self.is_stopping = False
         self._failure: Exception | None = None
         self._outputs: list[core.Output] = []  # of this round; they wait for its fsync
-        self._writes = PendingWrites(loop, server, disk.incarnation, limits, timing)
+        last_batch = self.replica.sessions.get(server, NO_BATCH)
+        self._writes = PendingWrites(loop, server, disk.incarnation, last_batch, limits, timing)
         self._commands = CommandEncoder(self.replica.stepped.command_type)
-        self._writes.on_restored(self.replica.sessions.get(server, NO_BATCH))
         self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
         self._timers = Timers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
         self._snapshotter = Snapshotter(disk, limits, self.state.log.snapshot)
@@ -133,20 +142,19 @@ class Driver:
 
     # For clients
 
-    def propose(self, command: object) -> asyncio.Future[Any]:
+    def propose(self, command: object, request_id: str | None = None) -> asyncio.Future[Any]:
         """Replicate a command; the future gets its result when this server has applied it: see `Node.propose`."""
         self.require_running()
+        if request_id is not None:
+            require_valid_request_id(request_id)
         self._wakeup.set()
-        return self._writes.add(self._commands.encode(command))
-
-    def propose_nothing(self) -> asyncio.Future[None]:
-        """Replicate a batch, even without a command."""
-        self.require_running()
-        self._wakeup.set()
-        return self._writes.add(None)
+        return self._writes.add(self._commands.encode(command), request_id)
 
     async def confirm_read(self) -> None:
-        """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4)."""
+        """Wait until this server has applied all writes acknowledged before the call (ReadIndex, thesis 6.4).
+
+        Each write that a client of this server has abandoned before the call is then applied, or never will be.
+        """
         self.require_running()
         self._wakeup.set()
         await self._reads.add()
@@ -329,6 +337,8 @@ class Driver:
         if has_new_leader:
             self._repeats_batches = True
             self._reads.request_again()
+            if self.is_leader and self.replica.awaits_cluster_id:  # before any follower can forward a batch
+                self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
         self._propose_client_requests()
         self._waits_for_tick = self._outruns_joiner
         if self._recorder:
@@ -449,8 +459,8 @@ class Driver:
 
     def _propose_again(self) -> None:
         """Propose the pending batches again, because they may have been lost. Each is applied only once."""
-        for batch in list(self._writes.proposed):
-            self._propose(batch.content)
+        for content in self._writes.batches_to_repeat():
+            self._propose(content)
 
     def _propose(self, content: bytes) -> None:
         self._proposed_at = self._loop.time()
@@ -494,7 +504,7 @@ class Driver:
             self._tidying.run(tidying)
 
     def _answer_reads(self, request_id: int) -> Steps[None]:
-        self._reads.on_confirmed(request_id)
+        self._writes.when_outcomes_are_final(partial(self._reads.on_confirmed, request_id))
         yield
 
     def _restore(self, snapshot: core.Snapshot, replica: Replica) -> Steps[None]:

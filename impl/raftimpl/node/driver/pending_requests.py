@@ -4,36 +4,43 @@ import math
 import secrets
 from asyncio import AbstractEventLoop, Future
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Any, NamedTuple
 
 import msgspec
 
 from raftimpl.codec import ENCODER
-from raftimpl.node.errors import OutcomeUnknownError, Reason, RequestRefusedError
+from raftimpl.node.errors import AlreadyAppliedError, OutcomeUnknownError, Reason, RequestRefusedError
 from raftimpl.node.limits import Limits, Timing
-from raftimpl.node.records import Batch
+from raftimpl.node.records import BatchWithIds
 from raftimpl.node.replica import MAX_INCARNATION_INCREASE, Applied, BatchNumber
 
 
 class ClientWrite(NamedTuple):
-    """A client's write; `future` is set to the result, or to an error after `deadline` (by the loop's clock).
-
-    Without a `command`, it only waits for its batch.
-    """
+    """A client's write; `future` is set to the result, or to an error after `deadline` (by the loop's clock)."""
 
     future: Future[Any]
     deadline: float
-    command: msgspec.Raw | None
+    command: msgspec.Raw
+    request_id: str | None
 
 
 class ProposedBatch(NamedTuple):
-    """A batch that is not applied yet. `content` is that of its log entry."""
+    """A batch that is not applied yet. `content` is that of its log entry.
+
+    The functions `on_decided` are called when it is applied, or when it can no longer be.
+    """
 
     sequence: int
     writes: tuple[ClientWrite, ...]
     content: bytes
+    on_decided: list[Callable[[], None]]
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether one of its writes has timed out, or was cancelled."""
+        return any(write.future.done() for write in self.writes)
 
 
 class PendingWrites:
@@ -41,9 +48,21 @@ class PendingWrites:
 
     Several batches may be `proposed` at a time. One that may have been lost is proposed again with the same number, so
     it is applied once. One that a later batch has overtaken is never applied, so its writes get a new batch.
+
+    An abandoned batch is never proposed again, but it may still be in a log or in the network. An empty batch, the
+    *fence*, decides its outcome: when the fence is applied, all earlier batches are applied or overtaken. Each run
+    begins with a fence, for the batches of earlier runs. `latest` is the last one of these that is applied.
     """
 
-    def __init__(self, loop: AbstractEventLoop, origin: int, incarnation: int, limits: Limits, timing: Timing) -> None:
+    def __init__(
+        self,
+        loop: AbstractEventLoop,
+        origin: int,
+        incarnation: int,
+        latest: BatchNumber,
+        limits: Limits,
+        timing: Timing,
+    ) -> None:
         self._loop = loop
         self._limits = limits
         self._timing = timing
@@ -54,20 +73,23 @@ class PendingWrites:
         self._queued_bytes = 0
         self._last_batch_at = -math.inf
         self.proposed: deque[ProposedBatch] = deque()
+        self.on_restored(latest)
+        self._add_batch([])
 
-    def add(self, command: msgspec.Raw | None) -> Future[Any]:
+    def add(self, command: msgspec.Raw, request_id: str | None = None) -> Future[Any]:
         """Add a write. Raises RequestRefusedError if too many are pending."""
         is_full = len(self._queued) >= self._limits.waiting_requests
         if is_full or self._queued_bytes >= self._limits.waiting_bytes:
             raise RequestRefusedError(Reason.TOO_MANY_REQUESTS)
         future: Future[Any] = self._loop.create_future()
-        self._queued.append(ClientWrite(future, self._loop.time() + self._timing.request_timeout, command))
-        self._queued_bytes += len(command or b"")
+        deadline = self._loop.time() + self._timing.request_timeout
+        self._queued.append(ClientWrite(future, deadline, command, request_id))
+        self._queued_bytes += len(command)
         return future
 
     def _pop(self) -> ClientWrite:
         write = self._queued.popleft()
-        self._queued_bytes -= len(write.command or b"")
+        self._queued_bytes -= len(write.command)
         return write
 
     @property
@@ -82,21 +104,42 @@ class PendingWrites:
         due = self.next_batch_at
         if due is None or due > self._loop.time():
             return None
+        self._expire_queued()  # after a pause of the process, the timer may not have run yet
         writes: list[ClientWrite] = []
         size = 0
         while self._queued and len(writes) < self._limits.batch_requests and size < self._limits.batch_bytes:
             write = self._pop()
-            if not write.future.done():  # otherwise, it has timed out
+            if not write.future.done():  # otherwise, it was abandoned
                 writes.append(write)
-                size += len(write.command or b"")
+                size += len(write.command)
         if not writes:
             return None
-        self._sequence += 1
         self._last_batch_at = self._loop.time()
-        commands = tuple(write.command for write in writes if write.command is not None)
-        content = ENCODER.encode(Batch(self._origin, self._incarnation, self._sequence, commands))
-        self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content))
+        return self._add_batch(writes)
+
+    def _add_batch(self, writes: list[ClientWrite]) -> bytes:
+        self._sequence += 1
+        commands = tuple(write.command for write in writes)
+        ids = {position: write.request_id for position, write in enumerate(writes) if write.request_id is not None}
+        batch = BatchWithIds(self._origin, self._incarnation, self._sequence, commands, ids, self._limits.request_ids)
+        content = ENCODER.encode(batch.as_sent())
+        self.proposed.append(ProposedBatch(self._sequence, tuple(writes), content, []))
         return content
+
+    def batches_to_repeat(self) -> list[bytes]:
+        """Return the contents to propose if all batches may have been lost. The last one decides the abandoned ones."""
+        self.expire()
+        if self.proposed and self.proposed[-1].is_abandoned:
+            self._add_batch([])
+        return [batch.content for batch in self.proposed if not batch.is_abandoned]
+
+    def when_outcomes_are_final(self, callback: Callable[[], None]) -> None:
+        """Call a function as soon as each write that was abandoned until now is applied, or can no longer be."""
+        for batch in reversed(self.proposed):
+            if batch.is_abandoned or not batch.writes:
+                batch.on_decided.append(callback)
+                return
+        callback()
 
     def is_proposed(self, content: bytes | None) -> bool:
         return any(batch.content == content for batch in self.proposed)
@@ -107,14 +150,16 @@ class PendingWrites:
             return
         overtaken = self._take_up_to((applied.incarnation, applied.sequence))
         if overtaken and overtaken[-1].content == content:
-            results = iter(applied.results)
-            for write in overtaken.pop().writes:
-                result = None if write.command is None else next(results)
-                if not write.future.done():
+            for write, result in zip(overtaken.pop().writes, applied.results, strict=True):
+                if write.future.done():
+                    continue
+                if isinstance(result, AlreadyAppliedError):
+                    write.future.set_exception(result)
+                else:
                     write.future.set_result(result)
         again = [write for batch in overtaken for write in batch.writes]
         self._queued.extendleft(reversed(again))
-        self._queued_bytes += sum(len(write.command or b"") for write in again)
+        self._queued_bytes += sum(len(write.command) for write in again)
 
     def on_restored(self, latest: BatchNumber) -> None:
         """Handle a snapshot that may contain this server's batches up to `latest`. Their results are unknown."""
@@ -130,6 +175,8 @@ class PendingWrites:
         taken = []
         while self.proposed and (self._incarnation, self.proposed[0].sequence) <= latest:
             taken.append(self.proposed.popleft())
+            for callback in taken[-1].on_decided:
+                callback()
         incarnation, _ = latest
         if latest > (self._incarnation, self._sequence):
             self._incarnation = incarnation + 1 + secrets.randbelow(MAX_INCARNATION_INCREASE // 2)
@@ -140,10 +187,13 @@ class PendingWrites:
         return (write for batch in self.proposed for write in batch.writes)
 
     def expire(self) -> None:
+        self._expire_queued()
         now = self._loop.time()
-        while self._queued and self._queued[0].deadline <= now:
-            refuse([self._pop().future], Reason.TIMED_OUT)
         refuse((write.future for write in self._proposed_writes() if write.deadline <= now), Reason.TIMED_OUT)
+
+    def _expire_queued(self) -> None:
+        while self._queued and self._queued[0].deadline <= self._loop.time():
+            refuse([self._pop().future], Reason.TIMED_OUT)
 
     def refuse_all(self, why: str) -> None:
         refuse((write.future for write in (*self._queued, *self._proposed_writes())), Reason.STOPPED, why)

@@ -68,6 +68,7 @@ async def test_concurrent_writes_have_the_same_order_on_all_servers() -> None:
 async def test_many_clients_share_an_entry_and_an_fsync() -> None:
     async with nodes() as world:
         leader = await world.leader()
+        await asyncio.gather(*(node.confirm_read() for node in world.up.values()))
         before = leader.state.log.last_index
         await asyncio.gather(*(leader.write(Put(b"%d" % number)) for number in range(100)))
         assert leader.state.log.last_index - before <= 2
@@ -624,6 +625,7 @@ def test_heartbeats_and_reads_continue_during_a_large_deletion(monkeypatch: pyte
     async def scenario() -> None:
         async with nodes() as world:
             leader = await world.leader()
+            await asyncio.sleep(10)  # the first entries of a cluster are slow, too
             await asyncio.gather(*(leader.write(Put(b"%d" % number, b"x")) for number in range(2_000)))
             term = leader.state.current_term
             deleting = asyncio.create_task(leader.write(DeleteRange(b"0", b"a")))

@@ -133,7 +133,7 @@ async def test_a_duplicated_forwarded_request_is_applied_once() -> None:
         world.network.send = twice  # type: ignore[method-assign]
         answer = await follower.write(Put(KEY, b"x"))
         await asyncio.sleep(1)
-        first, second = commands(leader.state.log.entries)
+        first, second = (each for each in commands(leader.state.log.entries) if KEY in each)
         assert first == second
         assert answer.revision == 2
         assert [node.machine.store.revision for node in world.up.values()] == [2, 2, 2]
