@@ -1,7 +1,9 @@
 """Broken servers that `raftproof torture` must catch: a wrong rule in the core, or a wrong order around it."""
 
+import asyncio
 from collections.abc import Mapping
 from contextlib import nullcontext
+from functools import partial
 from typing import Any, NamedTuple
 from unittest.mock import patch
 
@@ -11,6 +13,7 @@ from raftimpl.core.raft import Raft
 from raftimpl.core.types import Apply, Input, Output, ReadReady, Restore, Role, Send, Snapshot
 from raftimpl.node import Node
 from raftimpl.node.driver.driver import Driver
+from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.records import Member
 from raftimpl.node.replica import Replica, from_snapshot
 from raftimpl.node.storage.data_dir import DataDir
@@ -180,10 +183,10 @@ class ListsRequestedRoles(Node[StoreMachine]):
 class RefusesUnknownMembers(TcpTransport):
     """A server that has missed the addition of a member refuses its connections."""
 
-    def _expected_sender(self, handshake: Handshake) -> Member:
+    def _expected_sender(self, handshake: Handshake, has_met: bool) -> Member:
         if handshake.sender not in self.roster.contacts():
             raise PeerError(f"server {handshake.sender} is unknown")
-        return super()._expected_sender(handshake)
+        return super()._expected_sender(handshake, has_met)
 
 
 class ObeysUncommittedRemoval(TcpTransport):
@@ -191,11 +194,11 @@ class ObeysUncommittedRemoval(TcpTransport):
 
     driver: Driver
 
-    def _expected_sender(self, handshake: Handshake) -> Member:
+    def _expected_sender(self, handshake: Handshake, has_met: bool) -> Member:
         removed = self.driver.raft.configuration(self.driver.state).removed
         if handshake.sender in removed:
             raise PeerError(f"server {handshake.sender} was removed")
-        return super()._expected_sender(handshake)
+        return super()._expected_sender(handshake, has_met)
 
 
 class AdmitsEmptyFolders(TcpTransport):
@@ -210,6 +213,51 @@ class AppendsStaleChanges(Driver):
 
     def _is_stale_change(self, input: Input) -> bool:
         return False
+
+
+# Bugs in catch-up, outcomes and identity that this server once had
+
+
+class CompactsDuringTransfer(Driver):
+    """The leader compacts the entries after a snapshot in transfer, so a slow follower needs one after the other."""
+
+    def _is_needed_by_follower(self, index: int) -> bool:
+        return False
+
+
+class LimitsRestoreTime(TcpTransport):
+    """A follower gives up a snapshot that it has not loaded within 5 seconds."""
+
+    async def _receive_snapshot(self, *arguments: Any) -> None:
+        async with asyncio.timeout(5):
+            await super()._receive_snapshot(*arguments)
+
+
+class ResendsAbandonedWrites(Driver):
+    """A write is proposed again until it is applied, however long ago it has timed out."""
+
+    def _propose_again(self) -> None:
+        for batch in list(self._writes.proposed):
+            self._propose(batch.content)
+
+
+class ReadsBeforeOutcome(Driver):
+    """A read does not wait for the outcome of a write that has timed out at the same server."""
+
+    def _answer_reads(self, request_id: int) -> Steps[None]:
+        self._reads.on_confirmed(request_id)
+        yield
+
+
+class MixesClusters(TcpTransport):
+    """Clusters with equal names have equal ids, and a server stops if any answer says that it was removed."""
+
+    def start(self, driver: Receiver) -> None:
+        super().start(driver)
+        dialer: Any = self._dialer
+        dialer.applied_cluster_id = lambda: None
+        trusting = partial(dialer._require_accepted, is_verified=True)
+        dialer._require_accepted = lambda handshake, answer, is_verified: trusting(handshake, answer)
 
 
 class UncheckedDriver(Driver):
@@ -237,6 +285,11 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "obeys-uncommitted-removal": ObeysUncommittedRemoval,
     "admits-empty-folders": AdmitsEmptyFolders,
     "appends-stale-changes": AppendsStaleChanges,
+    "compacts-during-transfer": CompactsDuringTransfer,
+    "limits-restore-time": LimitsRestoreTime,
+    "resends-abandoned-writes": ResendsAbandonedWrites,
+    "reads-before-outcome": ReadsBeforeOutcome,
+    "mixes-clusters": MixesClusters,
 }
 """Mutants of the code around the core."""
 

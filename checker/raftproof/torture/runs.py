@@ -54,6 +54,9 @@ VIRTUAL_SECONDS = 15.0
 
 REAL_SECONDS_PER_FAULT = 2.0
 
+LOAD_PAUSE_S = 0.03
+"""Between the writes under which members must catch up. A simulated log is then compacted about once a second."""
+
 
 @dataclass(frozen=True)
 class Plan:
@@ -205,9 +208,34 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
     )
 
 
+async def heal_under_load(cluster: VirtualCluster, client: WorkloadClient) -> list[str]:
+    """End all faults while a client writes; return the members that do not catch up.
+
+    It writes through the leader. At other servers it would wait for those that are behind, and so help them.
+    """
+    is_done = False
+
+    async def write_steadily() -> None:
+        while not is_done:
+            if cluster.leader:
+                await client.fails_to_write(cluster.active.index(cluster.leader))
+            await asyncio.sleep(LOAD_PAUSE_S)
+
+    async with asyncio.TaskGroup() as tasks:
+        tasks.create_task(write_steadily())
+        await cluster.heal()
+        lagging = await poll_until_gone(cluster.lagging_members, cluster.catch_up_timeout_s)
+        is_done = True
+    return lagging
+
+
 async def recovery_findings(cluster: VirtualCluster | RealCluster, client: WorkloadClient) -> AsyncIterator[Finding]:
     """End all faults; yield a finding for each part that does not recover."""
-    await cluster.heal()
+    if isinstance(cluster, RealCluster):
+        await cluster.heal()
+    elif lagging := await heal_under_load(cluster, client):
+        after = f"after {cluster.catch_up_timeout_s:.0f} s of writes without faults"
+        cluster.findings.append(Finding("catch-up", f"{after}, {', '.join(lagging)}"))  # before its consequences
     timeout_s = cluster.recovery_timeout_s
     for server in range(cluster.servers):
         if await poll_until_gone(partial(client.fails_to_write, server), timeout_s):

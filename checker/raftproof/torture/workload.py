@@ -21,6 +21,9 @@ MAX_LEASES = 4
 
 LEASE_TTL_S = 2
 
+MAX_IMPATIENT_S = 0.05
+"""The longest time after which an impatient client cancels its write."""
+
 
 class RefusedError(Exception):
     """The request had no effect: the server refused it or could not be reached."""
@@ -108,13 +111,15 @@ class WorkloadClient:
             [action] = self.random.choices(ACTIONS, WEIGHTS)
             await action.perform(self)
 
-    async def perform(self, operation: ClientOperation, server: int | None = None) -> Any:
+    async def perform(
+        self, operation: ClientOperation, server: int | None = None, timeout_s: float | None = None
+    ) -> Any:
         """Send a request and record the outcome. Return the response, None if there was no success."""
         if server is None:
             server = self.random.randrange(self._servers.servers)
         self.history.invoked(self.number, operation)
         try:
-            async with asyncio.timeout(self._servers.request_timeout_s):
+            async with asyncio.timeout(timeout_s or self._servers.request_timeout_s):
                 response = await self._servers.send_request(server, operation.request)
         except RefusedError as error:
             self.history.failed(self.number, operation, "fail", error)
@@ -135,6 +140,14 @@ class WorkloadClient:
     async def fails_to_write(self, server: int) -> bool:
         """Write a key through a server; return whether that failed."""
         return await self.perform(requests.put(self.random_key(), self.history.new_value()), server) is None
+
+    async def cancel_and_read(self) -> None:
+        """Give up a write early, and read at the same server whether it has taken effect."""
+        server = self.random.randrange(self._servers.servers)
+        key = self.random_key()
+        timeout_s = MAX_IMPATIENT_S * self.random.random() ** 2  # mostly short, as most networks are
+        await self.perform(requests.put(key, self.history.new_value()), server, timeout_s)
+        await self.perform(requests.get(key), server)
 
     # Leases
 
@@ -188,6 +201,7 @@ ACTIONS = (
     ClientAction(6, lambda c: c.perform(requests.get_all())),
     ClientAction(6, lambda c: c.perform(requests.get(c.random_key(), is_stale=True))),
     ClientAction(3, lambda c: c.perform(requests.get_all(is_stale=True))),
+    ClientAction(5, WorkloadClient.cancel_and_read),
     ClientAction(4, WorkloadClient.grant_lease),
     ClientAction(3, lambda c: c.use_lease(LeaseKeepAlive)),
     ClientAction(1, lambda c: c.use_lease(LeaseRevoke)),

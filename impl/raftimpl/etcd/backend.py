@@ -28,9 +28,12 @@ class Backend(Protocol):
     They raise RequestError if the request is invalid, if there is no leader, and on timeout.
     """
 
-    cluster_id: int
     member_id: int
     quota_bytes: int
+
+    @property
+    def cluster_id(self) -> int:
+        """It changes once, when a new cluster gets its first leader."""
 
     @property
     def store(self) -> Store:

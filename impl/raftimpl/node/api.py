@@ -113,14 +113,16 @@ class Node(Generic[Machine]):
             machine: The class of your `StateMachine`, or any function that returns a new one.
             name: The name of this node.
             peers: The URL of each first member by its name, with this one: "http://host:port", with `tls` "https://".
-                Once the data folder exists, it has the members, and these only tell where they are.
+                Once the data folder exists, it has the members, and these only tell where they are. If this node's
+                URL has changed, it tells the cluster.
             data_dir: The folder for the log and the snapshots. It is created at the first start, and must then be kept.
             join: Whether the first start joins a running cluster, after `add_member`. `peers` then needs this node and
                 at least one other.
             listen: The URL to listen on, if not the one in `peers`, such as "http://0.0.0.0:2380".
             tls: This node's certificate and key. With `trusted_ca`, other nodes must show a certificate, too. Without
                 it, anyone who reaches the port is a risk.
-            token: A name for the cluster, so that its nodes do not mix with others of the same names.
+            token: A name for the cluster, the same at all first members. It keeps new clusters apart until each has
+                its own `cluster_id`.
             timing: Heartbeats and timeouts.
             limits: The sizes of batches and queues, and the distance between snapshots.
             force_new_cluster: Make this node the only member, after a majority is lost for good. The cluster loses the
@@ -151,7 +153,7 @@ class Node(Generic[Machine]):
             bootstrap.log_opened(folder, configuration.data_dir, is_new)
             tls = configuration.tls
             dialer = Dialer(
-                members, folder.publish_epochs, configuration.client_urls, client_context(tls), system.random
+                members, folder, configuration.client_urls, client_context(tls), system.random, configuration.given_urls
             )
             transport = parts.transport(dialer, folder, tls.context() if tls else None, parts.listener)
             stack.push_async_callback(transport.close)
@@ -180,7 +182,12 @@ class Node(Generic[Machine]):
                 recorder,
                 members.servers,
             )
-            return cls(configuration, driver, transport, stack.pop_all())
+            has_moved = bootstrap.has_moved(configuration, system)
+            resources = stack.pop_all()
+        node = cls(configuration, driver, transport, resources)
+        if has_moved:
+            resources.callback(asyncio.create_task(node._changes.publish_move(folder)).cancel)
+        return node
 
     async def _run(self, resources: AsyncExitStack) -> None:
         async with resources:
@@ -360,6 +367,16 @@ class Node(Generic[Machine]):
         self.driver.on_sync = on_sync
 
     # Members
+
+    @property
+    def cluster_id(self) -> int:
+        """The id of the cluster, an unsigned 64-bit number. Its first leader chooses it at random.
+
+        Until this node has applied that entry, and in a cluster that an earlier version has founded, the id derives
+        from the names of the first members and the token.
+        """
+        members = self.configuration.members
+        return members.unique_id or self.driver.replica.cluster_id or members.cluster_id
 
     def members(self) -> tuple[Member, ...]:
         """Return the members as this node knows them, ordered by id. After `read`, they are up to date."""

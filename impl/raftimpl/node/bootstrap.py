@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from raftimpl.core.types import Configuration, Persist, Snapshot
 from raftimpl.logs import logger
 from raftimpl.net.tls import TlsFiles
-from raftimpl.node.configuration import NodeConfiguration, at_new_urls, founders, parse_url
+from raftimpl.node.configuration import NodeConfiguration, at_new_urls, founders, parse_url, urls_by_name
 from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
@@ -61,14 +61,16 @@ def configuration_for(
     if tls:
         tls = TlsFiles(Path(tls.cert), Path(tls.key), Path(tls.trusted_ca) if tls.trusted_ca else None)
         require_usable(tls, "tls: {}")
-    members = founders("peers", urls, name, token)
+    given = founders("peers", urls, name, token)
     recorded = recorded_members(data_dir, system)
     if recorded and recorded.me.name != name:
         raise ConfigurationError(
             f"{data_dir} belongs to {recorded.me.name}, not {name}: each node needs its own folder"
         )
-    members = at_new_urls(recorded, members) if recorded else members
-    return NodeConfiguration(members, joins and not recorded, data_dir, (listen_url,), tls=tls)
+    members = at_new_urls(recorded, given) if recorded else given
+    return NodeConfiguration(
+        members, joins and not recorded, data_dir, (listen_url,), tls=tls, given_urls=urls_by_name(given)
+    )
 
 
 def require_type(name: str, value: object, kind: type | UnionType, expected: str) -> None:
@@ -198,6 +200,13 @@ async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachi
         applied=replica.applied_index,
     )
     return own
+
+
+def has_moved(configuration: NodeConfiguration, system: SystemCalls) -> bool:
+    """Return whether the options give this server other URLs than its data folder has recorded."""
+    me = configuration.me
+    recorded = recorded_members(configuration.data_dir, system)
+    return bool(recorded and me.name in configuration.given_urls and set(recorded.me.peer_urls) != set(me.peer_urls))
 
 
 def log_opened(folder: DataDir, path: Path, is_new: bool) -> None:

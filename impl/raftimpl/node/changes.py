@@ -2,15 +2,24 @@
 
 import asyncio
 from collections.abc import AsyncIterator, Callable
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import TypeVar
 
 from raftimpl.core.types import JointChange
+from raftimpl.logs import logger
 from raftimpl.node import membership
 from raftimpl.node.configuration import NodeConfiguration, parse_url
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.errors import ConfigurationError, OutcomeUnknownError, Reason, RequestRefusedError
+from raftimpl.node.errors import (
+    ConfigurationError,
+    DiskError,
+    OutcomeUnknownError,
+    Reason,
+    RequestFailedError,
+    RequestRefusedError,
+)
 from raftimpl.node.membership import Proposal, Roster
+from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport.tcp import TcpTransport
 
 Decision = TypeVar("Decision", Proposal, JointChange)
@@ -39,6 +48,28 @@ class MemberChanges:
                 if await driver.change_members(change):
                     await self._end_of_joint_consensus()
                     return change
+
+    async def publish_move(self, folder: DataDir) -> None:
+        """Put the new URLs of this server into the list of members, unless an operator has changed them meanwhile."""
+        me = self._configuration.me
+
+        def published_urls() -> tuple[str, ...]:
+            published = self._driver.replica.members.get(me.number)
+            return published.peer_urls if published else ()
+
+        def decide(roster: Roster) -> Proposal:
+            return membership.move(roster, me.id, me.peer_urls)
+
+        at_start = published_urls()
+        while not self._driver.is_stopping:
+            with suppress(RequestFailedError, DiskError):  # the driver stops at an error of the disk
+                await self._driver.confirm_read()
+                if published_urls() == at_start and set(at_start) != set(me.peer_urls):
+                    await self.commit(decide)
+                    logger.info("told the cluster the new address of this server", urls=me.peer_urls)
+                await folder.record_members(self._configuration.members)
+                return
+            await asyncio.sleep(self._driver.timing.heartbeat_interval)
 
     async def measure_read(self, member: int | str) -> float | None:
         """Return the seconds that a linearizable read takes at a member; None if it fails."""

@@ -47,6 +47,7 @@ class NodeConfiguration(NamedTuple):
         keeps_quorum: Whether it refuses changes of the members that could cost the quorum.
         max_learners: Of those that remain learners until they are promoted.
         client_urls: They are announced to the other servers.
+        given_urls: The peer URLs in the options, by name. The members may have moved there.
         listen_option: How errors name `listen_urls`.
     """
 
@@ -62,6 +63,7 @@ class NodeConfiguration(NamedTuple):
     keeps_quorum: bool = True
     max_learners: int = MAX_SERVERS
     client_urls: tuple[str, ...] = ()
+    given_urls: Mapping[str, tuple[str, ...]] = {}
     listen_option: str = "the URL"
 
     @property
@@ -89,7 +91,7 @@ def parse_url(option: str, text: str) -> Url:
 
 
 def founders(option: str, urls: Mapping[str, Sequence[Url]], name: str, token: str) -> Members:
-    """Return the members of a new cluster, for the one with a name. All ids derive from the names and the `token`.
+    """Return the members of a new cluster, for the one with a name. Its ids derive from the names and the `token`.
 
     They are sorted by name, so that all servers use the same numbers. Raises ConfigurationError, naming the `option`.
     """
@@ -113,8 +115,12 @@ def id_of(*texts: str) -> int:
     return int.from_bytes(digest[:8]) or 1
 
 
+def urls_by_name(members: Members) -> dict[str, tuple[str, ...]]:
+    return {server.name: server.peer_urls for server in members.servers}
+
+
 def at_new_urls(recorded: Members, given: Members) -> Members:
     """Return the members of an existing data folder. The options only tell where they are now."""
-    urls = {server.name: server.peer_urls for server in given.servers}
+    urls = urls_by_name(given)
     known = (replace(server, peer_urls=urls.get(server.name, server.peer_urls)) for server in recorded.servers)
     return replace(recorded, servers=tuple(known))

@@ -127,6 +127,11 @@ def naming(roster: Roster, id: int, name: str) -> Proposal:
     return Proposal(replace(roster.find(id), name=name), Membership.LEARNER)
 
 
+def move(roster: Roster, id: int, peer_urls: tuple[str, ...]) -> Proposal:
+    """Publish the URLs at which a member runs now. Another member may have left them, and not have said so yet."""
+    return Proposal(replace(roster.find(id), peer_urls=peer_urls), Membership.LEARNER)
+
+
 def promotion(roster: Roster, id: int | str, read_s: float | None, election_timeout_s: float) -> Proposal:
     """Make a learner a voter if it has caught up.
 

@@ -57,13 +57,16 @@ class NodeBackend:
 
     def __init__(self, node: Node[StoreMachine], quota_bytes: int) -> None:
         self.node = node
-        self.cluster_id = node.configuration.members.cluster_id
         self.member_id = node.configuration.me.id
         self.quota_bytes = quota_bytes or DEFAULT_QUOTA_BYTES
         self._leases = LeaseKeeper(node)
         self._failed_proposals = 0
         self._fsyncs = Histogram(FSYNC_METRIC, "Durations of fsyncs.", buckets=FSYNC_BUCKETS_S, registry=None)
         node.set_hooks(answer=self._leases.remaining, on_sync=self._fsyncs.observe)
+
+    @property
+    def cluster_id(self) -> int:
+        return self.node.cluster_id
 
     async def write(self, request: Write) -> Response:
         """Replicate a write. If it exceeds this server's quota, raise the alarm for the whole cluster instead."""

@@ -180,7 +180,6 @@ def log_start(configuration: ServerConfiguration, node: Node[StoreMachine]) -> N
         "serving",
         clients=[str(url) for url in configuration.listen_clients],
         peers=[str(url) for url in configuration.listen_peers],
-        cluster=f"{configuration.members.cluster_id:x}",
         member=f"{configuration.me.id:x}",
         term=node.term,
         applied=node.status().applied_index,
@@ -248,13 +247,14 @@ async def log_status(node: Node[StoreMachine]) -> None:
     while True:
         status = node.status()
         term, leader, _ = node.leadership
-        if (status.role, term, leader) != logged or loop.time() >= due:
-            logged = (status.role, term, leader)
+        if (status.role, term, leader, node.cluster_id) != logged or loop.time() >= due:
+            logged = (status.role, term, leader, node.cluster_id)
             due = loop.time() + STATUS_INTERVAL_S
             logger.info(
                 "status",
                 role=status.role,
                 leader=leader.name if leader else None,
+                cluster=f"{node.cluster_id:x}",
                 term=term,
                 committed=status.commit_index,
                 applied=status.applied_index,

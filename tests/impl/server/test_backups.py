@@ -254,10 +254,7 @@ main(["snapshot", "status", {str(backup)!r}])
 def test_restore_refuses_a_folder_with_data(backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     command = ["restore", backup, "--data-dir", tmp_path / "data"]
     assert main(["snapshot", *map(str, command)]) == 0
-    configuration = configuration_of(ServerOptions(data_dir=str(tmp_path / "data")))
-    assert capsys.readouterr().out == (
-        f"restored revision 6 for server default of cluster {configuration.members.cluster_id:x} in {tmp_path}/data\n"
-    )
+    assert capsys.readouterr().out == (f"restored revision 6 for server default in {tmp_path}/data\n")
     before = (tmp_path / "data" / "identity").read_bytes()
     assert "data already contains the data of a server: expected an empty or a new folder" in run(capsys, *command)
     assert (tmp_path / "data" / "identity").read_bytes() == before

@@ -96,7 +96,7 @@ class FaultyMember:
     """The real member s3, but it sends false messages."""
 
     def __init__(self, own: Members, folder: DataDir) -> None:
-        self.dialer = Dialer(own, folder.publish_epochs, ())
+        self.dialer = Dialer(own, folder, ())
         self.transport = TcpTransport(self.dialer, folder)
 
     async def send_all(self, cluster: Running) -> None:

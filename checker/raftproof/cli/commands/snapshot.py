@@ -92,11 +92,8 @@ def restore(
     given = {option: value for option, value in values.items() if value is not None}
     with open_backup(file) as backup:
         options = options_of(given, "options")
-        store, members = backups.restore(backup, options, skip_hash_check, bump_revision)
-    typer.echo(
-        f"restored revision {store.revision} for server {options.name} of cluster {members.cluster_id:x} in"
-        f" {data_dir_of(options)}"
-    )
+        store, _ = backups.restore(backup, options, skip_hash_check, bump_revision)
+    typer.echo(f"restored revision {store.revision} for server {options.name} in {data_dir_of(options)}")
     return SUCCESS
 
 

@@ -4,24 +4,26 @@ import asyncio
 from collections import Counter
 from collections.abc import Collection, Sequence
 from functools import partial
+from itertools import islice
 from random import Random
-from typing import Any
+from typing import Any, NamedTuple
 
 from raftimpl.core.types import Configuration, Role
 from raftimpl.logs import logger
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.driver.recorder import Recorder
 from raftimpl.node.errors import ConfigurationError, DiskError, RemovedError
 from raftimpl.node.replica import Replica
 from raftimpl.server.backend import NodeBackend
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import Build, Server
+from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range, Write
 from raftproof.torture.checks import Finding, poll_until_gone
 from raftproof.torture.nemesis import Fault, FaultKinds
 from raftproof.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
-from raftproof.torture.simulated.disk import MAX_SYNC_S
+from raftproof.torture.simulated.disk import MAX_SYNC_S, SimulatedDataDir
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
+from raftproof.torture.simulated.outcomes import AbandonedWrites, ProposalRecorder
 from raftproof.torture.simulated.server import NAMES, VirtualServer, founder_options
 from raftproof.torture.simulated.watches import WatchClient
 from raftproof.torture.workload import HistoryRecorder
@@ -37,6 +39,22 @@ OPERATORS_TIMEOUT_S = 60.0
 
 MAX_DISAGREEMENTS_JUDGED = 5
 """Images that are checked of those in which servers disagree about the members. Each costs a run of every majority."""
+
+MAX_CHANGES_JUDGED = 8
+"""Images that are checked of those in which a leader has just stored a change. Changes of the voters come first."""
+
+MAX_LAG_ENTRIES = 8
+"""A member has caught up if it lacks at most this many committed entries: those that can be in flight."""
+
+MAX_RESTORES = 3
+"""Snapshots that a member may need after the faults: one of an earlier leader, one that is too old, and the last."""
+
+
+class StoredChange(NamedTuple):
+    """An image in which only the leader has the latest membership change."""
+
+    changes_voters: bool
+    image: ClusterImage
 
 
 class VirtualCluster:
@@ -70,7 +88,8 @@ class VirtualCluster:
         self.appended_change = asyncio.Event()
         # A mutant may replace the transport too, so the simulated one is mixed into that of the build.
         transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": self.appended_change})
-        self._build = build._replace(transport=transport, listener=VirtualListener)
+        folder = type("Folder", (SimulatedDataDir, build.folder), {})
+        self.build = build._replace(transport=transport, folder=folder, listener=VirtualListener)
         self._all: list[VirtualServer] = []
         self._started: list[Server] = []
         self._lost_power: set[VirtualServer] = set()
@@ -78,6 +97,8 @@ class VirtualCluster:
         self._faults: dict[asyncio.Task[None], Fault] = {}
         self._disagreements: dict[frozenset[Configuration], ClusterImage] = {}
         self._images: list[ClusterImage] = []
+        self._stored_changes: dict[tuple[int, int], StoredChange] = {}  # by term and index
+        self._abandoned = AbandonedWrites()
 
     # Start and stop
 
@@ -87,8 +108,9 @@ class VirtualCluster:
 
     def install(self, options: ServerOptions) -> VirtualServer:
         """Add a machine with an empty disk."""
-        server = VirtualServer(options, self._build, self.network, self._seed)
-        server.recorder = Recorder(server.trace, NAMES)
+        server = VirtualServer(options, self.build, self.network, self._seed)
+        server.recorder = ProposalRecorder(server.trace, self._abandoned)
+        server.disk.after_log_sync = partial(self._note_stored_change, server)
         server.on_start = partial(self._on_start, server)
         server.on_error = partial(self._on_error, server)
         self._all.append(server)
@@ -153,15 +175,19 @@ class VirtualCluster:
         unwanted = self.committed.removed - self.may_be_removed
         if unwanted:
             self.findings.append(Finding("members", f"servers {sorted(unwanted)} were removed by refused requests"))
+        self.counts["abandoned writes"] += len(self._abandoned.writes)
+        self.findings += islice(self._abandoned.findings(self._best_informed().backend.store), 1)
         last = self._take_image()
         self.switched_off.update(self._all)
         for server in self._all:
             server.kill()
-        disasters = DisasterChecks(self._seed, self._build, self.counts)
+        disasters = DisasterChecks(self._seed, self.build, self.counts)
         greatest = sorted(self._disagreements, key=disputed_servers)[-MAX_DISAGREEMENTS_JUDGED:]
         disputed = [self._disagreements[configurations] for configurations in greatest]
         images = [*disputed, *self._images, last]
-        self.findings += await disasters.findings(images, self.backups)
+        changes = sorted(self._stored_changes.values(), key=lambda change: not change.changes_voters)
+        change_images = [change.image for change in changes[:MAX_CHANGES_JUDGED]]
+        self.findings += await disasters.findings(images, change_images, self.backups)
         return replicas
 
     # State of the servers
@@ -196,7 +222,7 @@ class VirtualCluster:
         return max(self._started, key=lambda server: server.driver.replica.applied_index)
 
     def _take_image(self) -> ClusterImage:
-        return cluster_image(self._best_informed(), self._all, self.history.successful, self.random)
+        return cluster_image(self._best_informed(), self._all, self.leader, self.history.successful, self.random)
 
     async def leases(self) -> list[int]:
         leases: set[int] = set()
@@ -208,6 +234,21 @@ class VirtualCluster:
         """Return the applied index of each server that is up; nothing if all servers have the same."""
         indexes = {server.name: driver.replica.applied_index for server, driver in self._drivers().items()}
         return {} if len(indexes) == self.servers and len(set(indexes.values())) == 1 else indexes
+
+    @property
+    def catch_up_timeout_s(self) -> float:
+        """Virtual time without faults within which every member must catch up, while clients write."""
+        return self.recovery_timeout_s + MAX_RESTORES * max(server.disk.restore_s for server in self.active)
+
+    async def lagging_members(self) -> list[str]:
+        """Return a description of each member that is down or far behind the leader, or that there is no leader."""
+        if self.leader is None:
+            return ["there is no leader"]
+        drivers = self._drivers()
+        committed = drivers[self.leader].state.commit_index
+        lags = {server: committed - driver.replica.applied_index for server, driver in drivers.items()}
+        down = [f"{server.name} is down" for server in self.active if server not in lags]
+        return down + [f"{server.name} lacks {lag} entries" for server, lag in lags.items() if lag > MAX_LAG_ENTRIES]
 
     async def _waiting_learners(self) -> list[int]:
         """Return the members that were added as voters, and that the cluster has not promoted yet."""
@@ -223,14 +264,24 @@ class VirtualCluster:
     async def send_request(self, server: int, request: Write | Range) -> Any:
         """Send a request to a server; return the response. Raises RefusedError or UnknownOutcomeError."""
 
-        async def respond(backend: NodeBackend) -> Any:
-            if not isinstance(request, Range):
+        host = self.active[server % self.servers]
+
+        async def write(backend: NodeBackend, request: Write) -> Any:
+            try:
                 return await backend.write(request)
+            except (RequestError, asyncio.CancelledError):
+                self._abandoned.add(host.name, request)
+                raise
+
+        async def read(backend: NodeBackend, request: Range) -> Any:
             if not request.serializable:
+                undecided = self._abandoned.undecided_at(host.name)
                 await backend.confirm_read()
+                for abandoned in undecided:
+                    abandoned.decided_at = abandoned.decided_at or backend.store.revision
             return backend.store.read(request)
 
-        return await self.active[server % self.servers].call(respond)
+        return await host.call(lambda api: read(api, request) if isinstance(request, Range) else write(api, request))
 
     # Faults
 
@@ -253,8 +304,21 @@ class VirtualCluster:
         if len(configurations) > 1:
             self._disagreements[configurations] = self._take_image()
 
+    def _note_stored_change(self, server: VirtualServer) -> None:
+        """Copy the disks if a leader has just stored a membership change, which it has not sent yet."""
+        driver = self._drivers().get(server)
+        if driver is None or server is not self.leader:
+            return
+        log = driver.state.log
+        index = max(log.changes, default=0)
+        key = (driver.state.current_term, index)
+        is_own = index > driver.state.commit_index and log.term_at(index) == log.last_term
+        if is_own and key not in self._stored_changes:
+            changes_voters = driver.raft.configuration(driver.state).voter_sets != self.committed.voter_sets
+            self._stored_changes[key] = StoredChange(changes_voters, self._take_image())
+
     async def heal(self) -> None:
-        """End all faults, and let the operators finish."""
+        """End all faults, and let the operators finish. A machine that is slow to restore stays so."""
         logger.warning("the faults end")
         self._images.append(self._take_image())
         self.network.heal()
@@ -271,7 +335,7 @@ class VirtualCluster:
             else:
                 task.result()
         await asyncio.sleep(self.request_timeout_s)  # abandoned requests may still take effect
-        learners = await poll_until_gone(self._waiting_learners, self.recovery_timeout_s)
+        learners = await poll_until_gone(self._waiting_learners, self.catch_up_timeout_s)
         if learners:
             self.findings.append(Finding("members", f"servers {learners} were added as voters, but remain learners"))
         for server in list(self.active):

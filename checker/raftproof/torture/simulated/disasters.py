@@ -9,13 +9,14 @@ import io
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Sequence
 from contextlib import asynccontextmanager, suppress
+from functools import partial
 from itertools import combinations
 from random import Random
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from raftimpl.core.types import Configuration
+from raftimpl.core.types import Configuration, Role
 from raftimpl.etcd.proto import rpc_pb2 as rpc
 from raftimpl.etcd.services.maintenance import Maintenance
 from raftimpl.logs import logger
@@ -29,10 +30,13 @@ from raftproof.raft.process import has_majorities
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, missing_writes
 from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem
 from raftproof.torture.simulated.network import VirtualNetwork
-from raftproof.torture.simulated.server import VirtualServer, founder_options, moved
+from raftproof.torture.simulated.server import NAMES, VirtualServer, founder_options, moved
 from raftproof.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
 
 WRITE_TIMEOUT_S = 15.0
+
+ELECTION_WAIT_S = 3.0
+"""Time for an election after the first failure of a leader. Without one, there is no second failure."""
 
 
 class ServerImage(NamedTuple):
@@ -43,13 +47,17 @@ class ServerImage(NamedTuple):
 
 
 class ClusterImage(NamedTuple):
-    """The disks of a cluster's voters at one time."""
+    """The disks of a cluster's members at one time."""
 
     time: float
     applied_index: int
     """The index of the entry after which `member list` has shown these voters."""
     voters: dict[int, ServerImage | None]
     """The image of each voter, by its number; None if it has no machine."""
+    learners: dict[int, ServerImage]
+    """The image of each learner that has a machine."""
+    leader: str
+    """Its name; "" if there is none."""
     joint: Configuration | None
     """The configuration, if it is joint. The list of members does not show that."""
     acknowledged: Sequence[CompletedOperation]
@@ -64,22 +72,30 @@ class Backup(NamedTuple):
 
 
 def cluster_image(
-    informed: Server, servers: Iterable[VirtualServer], acknowledged: Sequence[CompletedOperation], random: Random
+    informed: Server,
+    servers: Iterable[VirtualServer],
+    leader: VirtualServer | None,
+    acknowledged: Sequence[CompletedOperation],
+    random: Random,
 ) -> ClusterImage:
     """Return an image of the cluster now, with the list of members of the server `informed`."""
     by_name = {server.name: server for server in servers}
-    voters: dict[int, ServerImage | None] = {}
-    for member in informed.backend.members():
-        if not member.is_learner:
-            voters[member.number] = None
-            server = by_name.get(member.name)
-            if server:
-                options = moved(server.options, member.peer_urls[0])
-                voters[member.number] = ServerImage(options, server.disk.root.after_power_loss(random))
+    images: dict[int, ServerImage] = {}
+    members = informed.backend.members()
+    for member in members:
+        if server := by_name.get(NAMES[member.number]):
+            options = moved(server.options, member.peer_urls[0])
+            images[member.number] = ServerImage(options, server.disk.root.after_power_loss(random))
     configuration = informed.driver.roster.configuration
-    joint = configuration if configuration.outgoing else None
-    now = asyncio.get_running_loop().time()
-    return ClusterImage(now, informed.driver.replica.applied_index, voters, joint, list(acknowledged))
+    return ClusterImage(
+        time=next(iter(by_name.values())).host.true_loop.time(),
+        applied_index=informed.driver.replica.applied_index,
+        voters={each.number: images.get(each.number) for each in members if not each.is_learner},
+        learners={each.number: images[each.number] for each in members if each.is_learner and each.number in images},
+        leader=leader.name if leader else "",
+        joint=configuration if configuration.outgoing else None,
+        acknowledged=list(acknowledged),
+    )
 
 
 async def save_snapshot(backend: NodeBackend) -> bytes:
@@ -94,10 +110,17 @@ class DisasterChecks:
         self._build = build
         self._counts = counts
 
-    async def findings(self, images: Sequence[ClusterImage], backups: Sequence[Backup]) -> list[Finding]:
-        """Check the images and the backups of a run. The last image is from after the recovery of the cluster."""
+    async def findings(
+        self, images: Sequence[ClusterImage], changes: Sequence[ClusterImage], backups: Sequence[Backup]
+    ) -> list[Finding]:
+        """Check the images and the backups of a run.
+
+        The last of the `images` is from after the recovery of the cluster. In the `changes`, only the leader has the
+        latest membership change.
+        """
         problems = {
             "majorities": await self._any_majority(images),
+            "lost leaders": await self._lost_leaders(changes),
             "lost majority": await self._survivor(images[-1]),
             "empty folders": await self._wiped_majority(images[-1]),
             "backups": await self._restore(backups),
@@ -128,14 +151,40 @@ class DisasterChecks:
             for numbers in smallest_quorums(image):
                 title = f"servers {list(numbers)} of the voters {sorted(image.voters)}, alone at {image.time:.2f} s"
                 async with self._running(title, map(image.voters.get, numbers)) as servers:
-                    if lacks_next_majority(servers, image.applied_index):
-                        self._counts["majorities ended by a pending change"] += 1
-                        continue
-                    self._counts["majorities left alone"] += 1
-                    problem = await writes_and_has(servers, image.acknowledged)
-                    if problem:
+                    if problem := await self._goes_on(servers, image, "majorities"):
                         return f"{title}: {problem}"
         return ""
+
+    async def _lost_leaders(self, changes: Sequence[ClusterImage]) -> str:
+        """A leader fails within a membership change, and returns. The next one fails for good as it begins to lead.
+
+        The other members, with the learners, must go on. Their logs may then differ in both terms and configurations.
+        """
+        for image in changes:
+            members = {number: each for number, each in (image.voters | image.learners).items() if each}
+            title = f"{image.leader} fails within a membership change at {image.time:.2f} s"
+            async with self._running(title, members.values()) as servers:
+                [first] = [server for server in servers if server.name == image.leader] or servers[:1]
+                first.kill()
+                second = await next_leader(servers, followers=self._random.choice((0, 1, 1, 1, 2)))
+                if second:
+                    second.lose_power()
+                first.start()
+                await asyncio.sleep(POLL_INTERVAL_S)
+                live = {number: each for number, each in zip(members, servers, strict=True) if each is not second}
+                if not any(live.keys() >= set(quorum) for quorum in smallest_quorums(image)):
+                    continue
+                if problem := await self._goes_on(list(live.values()), image, "survivors of two leaders"):
+                    failure = f", and then {second.name} for good" if second else ""
+                    return f"{title}{failure}; servers {sorted(live)} are left: {problem}"
+        return ""
+
+    async def _goes_on(self, servers: Sequence[VirtualServer], image: ClusterImage, counted_as: str) -> str:
+        if lacks_next_majority(servers, image.applied_index):
+            self._counts[f"{counted_as} ended by a pending change"] += 1
+            return ""
+        self._counts[f"{counted_as} left alone"] += 1
+        return await writes_and_has(servers, image.acknowledged)
 
     async def _survivor(self, image: ClusterImage) -> str:
         """A voter that had all writes gives no stale backup, and has them all after --force-new-cluster."""
@@ -191,6 +240,26 @@ class DisasterChecks:
             return f"after a restore: {problem}" if problem else ""
 
 
+async def next_leader(servers: Sequence[VirtualServer], followers: int) -> VirtualServer | None:
+    """Return a new leader as soon as so many followers have stored its first entry; None if that does not happen."""
+    found: asyncio.Future[VirtualServer] = asyncio.get_running_loop().create_future()
+    stored_terms: dict[VirtualServer, int] = {}
+
+    def on_synced(server: VirtualServer) -> None:
+        states = {each: each.latest.driver.state for each in servers if each.latest and each.is_serving}
+        if server in states:
+            stored_terms[server] = states[server].log.last_term
+        for each, state in states.items():
+            holders = list(stored_terms.values()).count(state.current_term)
+            if state.role is Role.LEADER and holders > followers and not found.done():
+                found.set_result(each)
+
+    for server in servers:
+        server.disk.after_log_sync = partial(on_synced, server)
+    await asyncio.wait([found], timeout=ELECTION_WAIT_S)
+    return found.result() if found.done() else None
+
+
 def smallest_quorums(image: ClusterImage) -> list[tuple[int, ...]]:
     """Return the majorities of the listed voters; in joint consensus, the smallest sets with both majorities."""
     numbers = sorted(image.voters)
@@ -201,18 +270,22 @@ def smallest_quorums(image: ClusterImage) -> list[tuple[int, ...]]:
 
 
 def lacks_next_majority(servers: Sequence[VirtualServer], listed_index: int) -> bool:
-    """Return whether the best log has a change after the list of members, in which these servers are no majority.
+    """Return whether a log that matters has a change after the list of members, in which these servers are no majority.
 
-    No Raft can write then: that change may already be committed, so the next leader must complete it.
+    No Raft can write then: that change may already be committed, so the next leader must complete it. The best log
+    matters. A learner campaigns only if it is asked, so after its log the next best one matters, too.
     """
     nodes = [server.latest.driver for server in servers if server.latest]
-    if not nodes:
-        return False
-    log = max((node.disk.durable.log for node in nodes), key=lambda log: (log.last_term, log.last_index))
-    latest = log.configuration_at(log.last_index)
-    if latest is None or max(log.changes, default=0) <= listed_index:
-        return False
-    return not has_majorities((node.state.id for node in nodes), latest)
+    logs = {node.state.id: node.state.log for node in nodes}
+    for number, log in sorted(logs.items(), key=lambda each: (each[1].last_term, each[1].last_index), reverse=True):
+        latest = log.configuration_at(log.last_index)
+        if latest is None:
+            break
+        if max(log.changes, default=0) > listed_index and not has_majorities(logs, latest):
+            return True
+        if number not in latest.learners:
+            break
+    return False
 
 
 async def writes_and_has(servers: Sequence[VirtualServer], acknowledged: Sequence[CompletedOperation]) -> str:

@@ -13,11 +13,21 @@ from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.simulated import operators
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.disk import MAX_SYNC_S
+from raftproof.torture.simulated.foreign import foreign_server
 from raftproof.torture.simulated.network import JITTER_S
 from raftproof.torture.simulated.server import VirtualServer
 
 POWER_LOSS_ABOVE = 0.3
 """A crash with a greater `amount` is a loss of power. The others only kill the process."""
+
+MAX_RESTORE_S = 8.0
+"""Longer than every timeout of a server."""
+
+CHANGES_PER_JOIN = 3
+"""The addition, the name, and the promotion."""
+
+MESSAGES_PER_CHANGE = 6
+"""About as many messages, one after another, lie between two of these."""
 
 MAX_LOSS = 0.5
 MAX_DELAY_S = 0.4
@@ -147,6 +157,13 @@ async def slow_disk(cluster: VirtualCluster, fault: Fault) -> None:
     disk.max_sync_s = MAX_SYNC_S
 
 
+async def slow_restore(cluster: VirtualCluster, fault: Fault) -> None:
+    """Keep a server down until it needs a snapshot. From now on, it takes long to load one, as with a large state."""
+    server = cluster.active[fault.victim]
+    server.disk.restore_s = MAX_RESTORE_S * fault.amount
+    await keep_down(cluster, server, fault._replace(seconds=2 + fault.seconds))
+
+
 async def full_disk(cluster: VirtualCluster, fault: Fault) -> None:
     disk = cluster.active[fault.victim].disk
     disk.is_full = True
@@ -159,13 +176,31 @@ async def full_disk(cluster: VirtualCluster, fault: Fault) -> None:
 
 async def crash_within_change(cluster: VirtualCluster, fault: Fault) -> None:
     """Crash the leader when it has appended a change."""
-    cluster.appended_change.clear()
     operator = asyncio.create_task(operators.any_change(cluster, fault))
-    with suppress(TimeoutError):
-        await asyncio.wait_for(cluster.appended_change.wait(), cluster.request_timeout_s)
-        if cluster.leader:
-            await keep_down(cluster, cluster.leader, fault)
+    if await are_appended(cluster, 1) and cluster.leader:
+        await keep_down(cluster, cluster.leader, fault)
     await operator
+
+
+async def crash_within_join(cluster: VirtualCluster, fault: Fault) -> None:
+    """Add a server. At any step of that join, crash the leader, the newest server, or another one."""
+    random = cluster.random
+    operator = asyncio.create_task(operators.addition(cluster, fault))
+    if await are_appended(cluster, random.randint(1, CHANGES_PER_JOIN)):
+        await asyncio.sleep(random.randrange(MESSAGES_PER_CHANGE) * (cluster.network.delay_s() + MAX_SYNC_S / 2))
+        victim = random.choice((cluster.leader, cluster.leader, cluster.active[-1], None))
+        await keep_down(cluster, victim or random.choice(cluster.active), fault)
+    await operator
+
+
+async def are_appended(cluster: VirtualCluster, changes: int) -> bool:
+    """Wait until a leader has appended so many more changes; return False if that takes too long."""
+    with suppress(TimeoutError):
+        for _ in range(changes):
+            cluster.appended_change.clear()
+            await asyncio.wait_for(cluster.appended_change.wait(), cluster.request_timeout_s)
+        return True
+    return False
 
 
 async def missed_changes(cluster: VirtualCluster, fault: Fault) -> None:
@@ -223,6 +258,7 @@ FAULT_KINDS: FaultKinds = {
     "power failure": FaultKind(1, power_failure),
     "pause": FaultKind(3, pause),
     "slow disk": FaultKind(2, slow_disk),
+    "slow restore": FaultKind(5, slow_restore),
     "full disk": FaultKind(1, full_disk),
     "clock rate": FaultKind(1, clock_rate),
     "clock jump": FaultKind(1, clock_jump),
@@ -236,6 +272,8 @@ FAULT_KINDS: FaultKinds = {
     "new address": FaultKind(2, operators.move),
     "concurrent changes": FaultKind(2, operators.concurrent_changes),
     "crash within a change": FaultKind(6, crash_within_change),
+    "crash within a join": FaultKind(4, crash_within_join),
+    "foreign server": FaultKind(2, foreign_server),
     "missed changes": FaultKind(5, missed_changes),
     "backup": FaultKind(3, operators.backup),
 }

@@ -52,8 +52,8 @@ from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
 from raftimpl.node.request_ids import require_valid_request_id
 from raftimpl.steps import Steps
 
-LEADERLESS_ELECTION_TIMEOUTS = 3
-"""Time without a leader after which a server doubts its roster. An ordinary election is over sooner."""
+RECONNECT_ELECTION_TIMEOUTS = 2
+"""For this time, a leader still keeps the entries for a follower whose connection has ended."""
 
 MIN_WAIT_S = 0.0001
 """A timer without any delay could fire again and again before it is due by the clock."""
@@ -135,7 +135,7 @@ class Driver:
         configuration = self.state.log.configuration_at(self.state.commit_index) or raft.first_configuration
         self.roster: Roster = roster_of(server, self._first_members, configuration, self.replica, self.state.log)
         self._member_changes: dict[core.ClientRequest, asyncio.Future[bool]] = {}
-        self._leader_heard_at = self._sampled_at = loop.time()
+        self._sampled_at = loop.time()
         self._sampled_state = self.state
         self._outruns_joiner = False
         self._waits_for_tick = False  # while it outruns a joiner, a leader appends new entries only once a tick
@@ -246,8 +246,7 @@ class Driver:
 
     @property
     def is_leaderless(self) -> bool:
-        """Whether this server has heard no leader for longer than an election takes."""
-        return self._loop.time() - self._leader_heard_at > LEADERLESS_ELECTION_TIMEOUTS * self.timing.election_timeout
+        return self._timers.is_leaderless
 
     def heard_from(self, sender: int) -> None:
         self._timers.heard_from(sender)
@@ -335,10 +334,7 @@ class Driver:
         self._step_inbox()
         has_new_leader = (before.leader_id, before.current_term) != (self.state.leader_id, self.state.current_term)
         if has_new_leader:
-            self._repeats_batches = True
-            self._reads.request_again()
-            if self.is_leader and self.replica.awaits_cluster_id:  # before any follower can forward a batch
-                self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
+            self._on_new_leader()
         self._propose_client_requests()
         self._waits_for_tick = self._outruns_joiner
         if self._recorder:
@@ -356,9 +352,24 @@ class Driver:
             if self.state.leader_id not in (None, before.leader_id):
                 self.leader_changes += 1
             self._notify()
-        self._snapshotter.compact(self.state, self.replica, self.enqueue)
+        if compaction := self._snapshotter.next_compaction(self.state, self.replica, self._is_needed_by_follower):
+            self.enqueue(compaction)
         if not self._inbox:
             self._loaded_replicas.clear()
+
+    def _on_new_leader(self) -> None:
+        self._repeats_batches = True
+        self._reads.request_again()
+        if self.is_leader and self.replica.awaits_cluster_id:  # before any follower can forward a batch
+            self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
+
+    def _is_needed_by_follower(self, index: int) -> bool:
+        """Whether this server leads, and a live follower lacks an entry. One that loads a snapshot may be silent."""
+        return self.is_leader and any(
+            self.transport.is_connected(peer) or self._timers.has_answered(peer, RECONNECT_ELECTION_TIMEOUTS)
+            for peer in self.raft.peers(self.state)
+            if self.state.match_index[peer] < index
+        )
 
     def _step_inbox(self) -> None:
         for _ in range(min(len(self._inbox), self.limits.inputs)):
@@ -556,8 +567,8 @@ class Driver:
         self._writes.expire()
         self._reads.expire()
         self.disk.sync_commit()
-        if self._timers.hears_leader:
-            self._leader_heard_at = self._loop.time()
+        if self.transport.guests and self.state.leader_id is not None and self._timers.hears_leader:
+            self._forget_guests()
         is_late = self._loop.time() - self._proposed_at > self.timing.election_timeout
         if is_late and not self.is_leader:
             self._repeats_batches = True
@@ -566,6 +577,17 @@ class Driver:
             self._sampled_state = self.state
             self._sampled_at = self._loop.time()
         self._resume_writes()
+
+    def _forget_guests(self) -> None:
+        """End an emergency, now that there is a leader. Keep only the guests without which there would be none."""
+        guests = set(self.transport.guests) - {self.state.leader_id}
+        if self.is_leader:
+            others = (peer for peer in self.raft.peers(self.state) if peer not in guests)
+            answering = [peer for peer in others if self.state.match_index[peer] and self._timers.has_answered(peer)]
+            if not self.raft.is_quorum(self.state, {self.state.id, *answering}):
+                guests -= self.raft.configuration(self.state).all_voters
+        for guest in sorted(guests):
+            self.transport.forget_guest(guest)
 
 
 def request_for(proposal: Proposal | core.JointChange, last_change: int, token: int) -> core.ClientRequest:

@@ -1,6 +1,6 @@
 """The interfaces between a driver and its disk and network. Servers use a folder and TCP; tests use memory."""
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Protocol
 
 from raftimpl.core.types import DurableState, Message, Persist
@@ -100,6 +100,16 @@ class Transport(Protocol):
 
     def snapshots_under_way(self) -> tuple[int, ...]:
         """Return the servers to which a snapshot is being sent."""
+
+    def is_connected(self, peer: int) -> bool:
+        """Return whether a server has a connection for its messages to this one."""
+
+    @property
+    def guests(self) -> Collection[int]:
+        """The servers that were admitted at an unknown address, because there was no leader."""
+
+    def forget_guest(self, guest: int) -> None:
+        """End the connections of a guest, and forget its address."""
 
     def start(self, driver: Receiver) -> None:
         """Start to pass received messages to the driver."""

@@ -3,7 +3,8 @@
 import asyncio
 from collections.abc import Callable, Iterable
 
-from raftimpl.core.types import Compact, Entry, Input, MalformedInputError, ServerState, Snapshot
+from raftimpl.core.types import Compact, Entry, MalformedInputError, ServerState, Snapshot
+from raftimpl.logs import logger
 from raftimpl.node.driver.interfaces import Disk
 from raftimpl.node.errors import DiskError
 from raftimpl.node.limits import Limits
@@ -15,6 +16,8 @@ class Snapshotter:
     """Saves snapshots in the background, then compacts the log.
 
     The log is compacted only after `catch_up_entries` more entries: followers that lag less than that need no snapshot.
+    A leader waits longer for a follower that is catching up, within `retained_entries` and `retained_bytes`. Otherwise
+    a follower that takes long for a snapshot would find the entries after it gone, and need the next one, for ever.
     """
 
     def __init__(self, disk: Disk, limits: Limits, latest: Snapshot) -> None:
@@ -22,6 +25,7 @@ class Snapshotter:
         self._limits = limits
         self._saved_index = latest.last_included_index
         self._bytes = 0  # in the log since the last snapshot was started
+        self._earlier_bytes = 0  # in the log before that
         self._task: asyncio.Task[bytes] | None = None
         self._task_index = 0
         self._ready: Compact | None = None
@@ -31,21 +35,28 @@ class Snapshotter:
         """Start a snapshot if it is time. At other moments, the machine may be in the middle of an entry."""
         self._bytes += len(entry.command or b"")
         limits = self._limits
-        # A snapshot copies the whole state. At fixed distances, filling a machine would take quadratic time.
-        is_large = self._bytes >= max(limits.snapshot_bytes, replica.stepped.size // 4)
+        is_large = self._bytes >= self._bytes_between_snapshots(replica)
         is_long = replica.applied_index - self._saved_index >= limits.snapshot_entries
         if self._task is None and self._ready is None and (is_large or is_long):
             self._task_index = replica.applied_index
+            self._earlier_bytes = self._bytes
             self._bytes = 0
             self._task = asyncio.create_task(self._disk.save_snapshot(self._task_index, replica.to_snapshot()))
+
+    def _bytes_between_snapshots(self, replica: Replica) -> int:
+        # A snapshot copies the whole state. At fixed distances, filling a machine would take quadratic time.
+        return max(self._limits.snapshot_bytes, replica.stepped.size // 4)
 
     def on_restored(self, snapshot: Snapshot) -> None:
         self._saved_index = snapshot.last_included_index
         self._bytes = 0
         self._ready = None
 
-    def compact(self, state: ServerState, replica: Replica, enqueue: Callable[[Input], None]) -> None:
-        """Compact the log, if it is time. Raises DiskError if the last snapshot failed."""
+    def next_compaction(self, state: ServerState, replica: Replica, is_needed: Callable[[int], bool]) -> Compact | None:
+        """Return the input that compacts the log, if it is time. Raises DiskError if the last snapshot failed.
+
+        `is_needed` tells whether a follower still needs the entry at an index.
+        """
         if state.log.snapshot != self._installed:
             self._installed = state.log.snapshot
             self._disk.discard_before(self._installed.content)
@@ -55,13 +66,26 @@ class Snapshotter:
             if self._task_index >= self._saved_index:
                 self._saved_index = self._task_index
                 self._ready = Compact(self._task_index, content)
+        ready = self._ready
+        if ready is None:
+            return None
+        later_entries = replica.applied_index - ready.last_included_index
+        if later_entries < self._limits.catch_up_entries and self._bytes < self._limits.catch_up_bytes:
+            return None
+        if is_needed(ready.last_included_index):
+            if self._may_retain(state, replica):
+                return None
+            logger.warning("the log has reached its limit, so a follower that is far behind needs another snapshot")
+        self._ready = None
+        return ready
+
+    def _may_retain(self, state: ServerState, replica: Replica) -> bool:
         limits = self._limits
-        if self._ready and (
-            replica.applied_index - self._ready.last_included_index >= limits.catch_up_entries
-            or self._bytes >= limits.catch_up_bytes
-        ):
-            enqueue(self._ready)
-            self._ready = None
+        extra_entries = len(state.log.entries) - limits.snapshot_entries
+        extra_bytes = self._earlier_bytes + self._bytes - self._bytes_between_snapshots(replica)
+        # Up to the size of the state, entries are cheaper to send than another snapshot.
+        max_bytes = max(limits.retained_bytes, replica.stepped.size)
+        return extra_entries < limits.retained_entries and extra_bytes < max_bytes
 
     async def finish(self) -> None:
         if self._task is not None:

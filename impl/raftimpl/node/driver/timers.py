@@ -16,6 +16,9 @@ The leader has most likely crashed. If not, it connects again at once. Timeouts 
 ones at worst cause an unnecessary election.
 """
 
+LEADERLESS_ELECTION_TIMEOUTS = 3
+"""Time without a leader after which a server doubts its roster. An ordinary election is over sooner."""
+
 
 class Timers:
     """The timers of one node. They enqueue inputs for the core.
@@ -47,6 +50,7 @@ class Timers:
         self._next_check = math.inf
         self._last_heard: dict[int, float] = {}
         self._leader_heard = -math.inf
+        self._leaderless_s = 0.0
 
     def start(self) -> None:
         self.reset_election()
@@ -64,6 +68,18 @@ class Timers:
     def hears_leader(self) -> bool:
         """Whether this server leads, or has heard from a leader within the minimum election timeout (thesis 4.2.3)."""
         return self._is_leader or self._loop.time() - self._leader_heard < self._timing.election_timeout
+
+    @property
+    def is_leaderless(self) -> bool:
+        """Whether this server has heard no leader for longer than an election takes. Its own pauses do not count."""
+        return (
+            not self.hears_leader and self._leaderless_s > LEADERLESS_ELECTION_TIMEOUTS * self._timing.election_timeout
+        )
+
+    def has_answered(self, peer: int, election_timeouts: float = 1) -> bool:
+        """Whether a follower has answered within some time. That begins anew with a new leader, and when it joins."""
+        now = self._loop.time()
+        return self._last_heard.setdefault(peer, now) >= now - election_timeouts * self._timing.election_timeout
 
     def on_received(self, sender: int, message: core.Message) -> None:
         """Note that a message has arrived, which may wait before it is processed."""
@@ -108,9 +124,7 @@ class Timers:
                 self._last_heard.clear()
             if self._is_leader:
                 self._enqueue(core.HeartbeatTimeout())
-                since = now - timing.election_timeout
-                peers = self._raft.peers(self._state)  # one that has just joined has its time to answer, too
-                answering = {peer for peer in peers if self._last_heard.setdefault(peer, now) >= since}
+                answering = filter(self.has_answered, self._raft.peers(self._state))
                 if not self._raft.is_quorum(self._state, {self._state.id, *answering}):  # thesis 6.2
                     self._enqueue(core.CheckQuorum())
             elif now >= self._election_due:
@@ -123,5 +137,6 @@ class Timers:
         wait = timing.heartbeat_interval
         if not self._is_leader:
             wait = max(0.001, min(wait, self._election_due - now))
+        self._leaderless_s = 0.0 if self.hears_leader else self._leaderless_s + wait
         self._next_check = now + wait
         self._handle = self._loop.call_later(wait, self._check)

@@ -77,6 +77,9 @@ class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers"
 
     The cluster began with the servers 0 to `founders` - 1. `generation` counts its recoveries by --force-new-cluster,
     which remove all other members, also those that the survivor has never heard of.
+
+    `cluster_id` derives from the options, so other clusters may have it, too. The `unique_id` is random, and is in the
+    log. It is here only for a server that has joined, which needs it before it has the log.
     """
 
     cluster_id: int
@@ -84,6 +87,7 @@ class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers"
     founders: int
     servers: tuple[Member, ...]
     generation: int = 0
+    unique_id: int | None = None
 
     @property
     def me(self) -> Member:
@@ -109,6 +113,7 @@ class Owner(Value, frozen=True, omit_defaults=True):
     founders: int = 0
     members: tuple[Member, ...] = ()
     generation: int = 0
+    unique_id: int | None = None
 
 
 class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "marks"}):
@@ -132,8 +137,8 @@ class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "
 class DataDir:
     """A `Disk` (see `raftimpl.node.driver.interfaces`) in a data folder. All methods but `append` may take long.
 
-    Syncs and snapshots have separate threads, so that neither waits for the other. After any error, all further calls
-    raise DiskError: the server must stop, and may be started again.
+    Syncs, own snapshots and received ones have separate threads, so that none waits for another. After any error, all
+    further calls raise DiskError: the server must stop, and may be started again.
     """
 
     def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
@@ -170,6 +175,7 @@ class DataDir:
             unless_opened.callback(self._committed.close)
             self._syncing = unless_opened.enter_context(files.system.threads(1, "sync"))
             self._storing = unless_opened.enter_context(files.system.threads(4, "snapshots"))
+            self._receiving = unless_opened.enter_context(files.system.threads(1, "receive"))
             self.repaired = self._log.repair()
             """A description of the truncated part of the log; "" if nothing was truncated."""
             self._snapshots.keep_only(snapshot.content)
@@ -223,6 +229,10 @@ class DataDir:
     def seen_peers(self) -> frozenset[int]:
         """The numbers of the servers that have ever connected to this one."""
         return frozenset(self._peer_epochs)
+
+    def epoch_of(self, server: int) -> int | None:
+        """Return the latest epoch that another server has shown; None if it has never connected."""
+        return self._peer_epochs.get(server)
 
     async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
         """Return whether the server's data folder has the epoch seen last; if so, remember its latest one.
@@ -278,6 +288,10 @@ class DataDir:
             self._files.remove(self.path / SALVAGED)
             self._files.sync_folder(self.path)
 
+    async def record_members(self, members: Members) -> None:
+        """Record new addresses in the identity. Raises DiskError."""
+        await self._run(self._storing, write_identity, self._files, self.path, members)
+
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         return await self._run(self._storing, self._snapshots.save, index, chunks)
 
@@ -293,16 +307,16 @@ class DataDir:
         than MAX_SNAPSHOT_BYTES, or if `load` raises it.
         """
         snapshot_index(name)  # raises for an invalid name
-        writer = await self._run(self._storing, self._snapshots.new_writer)
+        writer = await self._run(self._receiving, self._snapshots.new_writer)
         try:
             async for chunk in chunks:
                 if writer.size + len(chunk) > MAX_SNAPSHOT_BYTES:
                     raise MalformedInputError(f"the snapshot is larger than {MAX_SNAPSHOT_BYTES} bytes")
-                await self._run(self._storing, writer.write, chunk)
-            return await self._run(self._storing, writer.load_and_finish, name, load)
+                await self._run(self._receiving, writer.write, chunk)
+            return await self._run(self._receiving, writer.load_and_finish, name, load)
         except BaseException:
             if self._failure is None:
-                self._storing.submit(self._run_guarded, writer.discard)
+                self._receiving.submit(self._run_guarded, writer.discard)
             raise
 
     def read_snapshot(self, name: bytes) -> Iterator[bytes]:
@@ -325,6 +339,7 @@ class DataDir:
             self.stop_waiting()
             self._syncing.shutdown()
             self._storing.shutdown()
+            self._receiving.shutdown()
             with suppress(DiskError):  # the next start would only know an earlier commit index
                 self._committed.sync()
             self._log.close()
@@ -463,6 +478,7 @@ def write_identity(files: Files, path: Path, members: Members) -> None:
         members.founders,
         members.servers,
         members.generation,
+        members.unique_id,
     )
     files.replace_json(path / IDENTITY, owner)
 
@@ -484,7 +500,7 @@ def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members 
     numbers = [server.number for server in owner.members if f"{server.id:x}" == owner.member]
     if not numbers:
         return None
-    return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members, owner.generation)
+    return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members, owner.generation, owner.unique_id)
 
 
 def require_not_salvaged(path: Path, system: SystemCalls) -> None:

@@ -5,10 +5,11 @@ must vote for, and follow, a server that it has never heard of. So a member is r
 belongs to another cluster, its removal is committed, or it has lost its data folder (see
 `raftimpl.node.storage.data_dir`).
 
-All functions raise PeerError, with the reason, for a refusal. `own` is the identity of this server.
+All functions raise PeerError, with the reason, for a refusal. `own` is the identity of this server, with the unique id
+of its cluster if it knows that.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from msgspec.structs import replace
 
@@ -16,7 +17,7 @@ from raftimpl.core.checks import MAX_SERVER_ID
 from raftimpl.node.membership import Roster
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import Members
-from raftimpl.node.transport.protocol import DistrustedError, Handshake, PeerError, RemovedPeerError
+from raftimpl.node.transport.protocol import DistrustedError, EpochProof, Handshake, PeerError, RemovedPeerError
 
 HOW_TO_ADD = "with `etcdctl member add` or `Node.add_member`"
 
@@ -41,6 +42,10 @@ def require_same_cluster(handshake: Handshake, own: Members, roster: Roster) -> 
             f"this server belongs to cluster {own.cluster_id:x}, not {handshake.cluster_id:x}: all servers need the"
             " same --initial-cluster-token, and must be restored from the same backup or all be new"
         )
+    if own.unique_id and handshake.unique_id and handshake.unique_id != own.unique_id:
+        raise PeerError(  # without its own id, which a guest must know
+            f"this server does not belong to cluster {handshake.unique_id:x}, but to another one with the same names"
+        )
     if handshake.generation > own.generation:
         raise PeerError(f"{own.me.name} belongs to the cluster before --force-new-cluster")
     if handshake.generation < own.generation or handshake.sender in roster.configuration.removed:
@@ -51,15 +56,29 @@ def require_same_cluster(handshake: Handshake, own: Members, roster: Roster) -> 
         raise PeerError(f"invalid sender {handshake.sender}: expected the number of another server")
 
 
-def expected_sender(handshake: Handshake, known: Member | None, is_leaderless: bool) -> Member:
+def proof_for(handshake: Handshake, epochs: Sequence[int]) -> bytes | None:
+    """Return the response to the challenge of a handshake; None if it is about none of this server's `epochs`."""
+    proofs = (EpochProof(epoch, handshake.token) for epoch in reversed(epochs))
+    return next((proof.response for proof in proofs if proof.challenge == handshake.challenge), None)
+
+
+def may_be_guest(handshake: Handshake, own: Members, has_met: bool) -> bool:
+    """Return whether the sender knows something that refusals do not tell: the unique id, or an epoch of this server.
+
+    A server that does not know the unique id cannot ask for it.
+    """
+    return has_met or own.unique_id in (None, handshake.unique_id)
+
+
+def expected_sender(handshake: Handshake, known: Member | None, admits_guest: bool) -> Member:
     """Return the sender of a handshake, with the URLs at which it may confirm the connection, the known ones first.
 
     A server with a leader trusts its own knowledge: the leader will tell it all changes. Without a leader, the sender
-    may be the only one that can, so the server also tries the URLs that the sender announces. This is the exception,
-    because any machine can announce such URLs, unless peers need certificates.
+    may be the only one that can. So in this emergency the server `admits_guest`: it also tries the URLs that the sender
+    announces. Any machine can announce such URLs, unless peers need certificates.
     """
     announced = handshake.member
-    if announced is None or not is_leaderless:
+    if announced is None or not admits_guest:
         if known is None:
             raise PeerError(f"server {handshake.sender} is not known as a member yet")
         return known

@@ -3,7 +3,7 @@
 import asyncio
 import socket
 import ssl
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from random import Random, SystemRandom
 from typing import Any
@@ -21,7 +21,7 @@ from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.membership import Roster
 from raftimpl.node.records import Member
-from raftimpl.node.storage.data_dir import Members
+from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.transport import protocol
 from raftimpl.node.transport.admission import name_of
 
@@ -30,9 +30,6 @@ MIN_RETRY_DELAY_S = 0.05
 
 NO_EPOCHS = (0,)
 """For questions. Their receiver may be any machine, which could impersonate this server with its epochs."""
-
-MAX_GUESTS = 16
-"""Beyond it, the oldest one is forgotten."""
 
 REPEATED_LOG_INTERVAL_S = 60.0
 """An unchanged connection error is logged again after this time."""
@@ -64,27 +61,32 @@ class Dialer:
 
     A guest is a server that was admitted at a URL which the roster lacks (see `raftimpl.node.transport.admission`).
 
-    `client_urls` are this server's URLs for clients. `publish_epochs` returns the epochs of its data folder.
-    `distrusted` is called with `distrusted_by`: the servers that do not trust this data folder, and their reasons.
+    `client_urls` are this server's URLs for clients. `given_urls` are the peer URLs in its options, by name; they are
+    tried after those in the roster, because all members may have moved. `distrusted` is called with `distrusted_by`:
+    the servers that do not trust this data folder, and their reasons.
     """
 
     def __init__(
         self,
         own: Members,
-        publish_epochs: Callable[[], Awaitable[tuple[int, ...]]],
+        folder: DataDir,
         client_urls: tuple[str, ...],
         tls: ssl.SSLContext | None = None,
         random: Random | None = None,
+        given_urls: Mapping[str, tuple[str, ...]] | None = None,
     ) -> None:
-        self.own = own
         self.peers: dict[int, Member] = {}
         """The other servers by number, each with its valid URLs. The first one is tried next."""
+        self.guests: dict[int, Member] = {}
+        """The guests by number, the oldest first, each with the URL at which it was admitted."""
         self.names: dict[int, str] = {}
         """The names of all known servers by number, removed ones included."""
+        self._own = own
         self._me = own.me
         self._contacts: dict[int, Member] = {}
-        self._publish_epochs = publish_epochs
+        self._folder = folder
         self._client_urls = client_urls
+        self._given_urls = given_urls or {}
         self._tls = tls
         self._random = random or SystemRandom()
         self._dialing: dict[int, int] = {}  # token -> the server to connect to
@@ -93,25 +95,44 @@ class Dialer:
         self.removed: Callable[[], None] = lambda: None
         self.fail: Callable[[Exception], None] = lambda _: None
         """Stops this server after an error of its data folder."""
+        self.applied_cluster_id: Callable[[], int | None] = lambda: None
+
+    @property
+    def own(self) -> Members:
+        """The identity of this server, with the unique id of its cluster if it knows that by now."""
+        return replace(self._own, unique_id=self._own.unique_id or self.applied_cluster_id())
 
     def set_roster(self, roster: Roster) -> None:
-        """Use the contacts in a roster. A guest keeps its URL until the roster has news about it."""
+        """Use the contacts in a roster. A guest whose URL is in it is no guest any more."""
         contacts = roster.contacts()
-        listed = contacts.pop(self.own.number, self.own.me)
-        self._me = replace(self.own.me, peer_urls=(*self.own.me.peer_urls[:1], *listed.peer_urls))
-        for number in (self._contacts.keys() - contacts.keys()) | roster.configuration.removed:
-            self.peers.pop(number, None)
-        for number, member in contacts.items():
-            if member != self._contacts.get(number):
-                self._set_peer(member)
-        self._contacts = contacts
+        listed = contacts.pop(self._own.number, self._own.me)
+        self._me = replace(self._own.me, peer_urls=(*self._own.me.peer_urls[:1], *listed.peer_urls))
+        before = self._contacts
+        self._contacts = {
+            number: replace(member, peer_urls=member.peer_urls + self._given_urls.get(member.name, ()))
+            for number, member in contacts.items()
+        }
+        for number, guest in list(self.guests.items()):
+            if number in roster.configuration.removed or self.is_known_at(number, guest.peer_urls[0]):
+                del self.guests[number]
+        for number in (*self.peers, *self._contacts):
+            if self._contacts.get(number) != before.get(number) or number in roster.configuration.removed:
+                self._update_peer(number)
 
-    def _set_peer(self, member: Member) -> None:
-        self.names[member.number] = name_of(member)
-        self.peers[member.number] = replace(member, peer_urls=valid_urls(member))
+    def is_known_at(self, number: int, url: str) -> bool:
+        return number in self._contacts and url in self._contacts[number].peer_urls
+
+    def _update_peer(self, number: int, *first_urls: str) -> None:
+        records = [each[number] for each in (self.guests, self._contacts) if number in each]
+        if not records:
+            self.peers.pop(number, None)
+            return
+        member = replace(records[-1], peer_urls=(*first_urls, *(url for each in records for url in each.peer_urls)))
+        self.names[number] = name_of(member)
+        self.peers[number] = replace(member, peer_urls=valid_urls(member))
 
     def _handshake(self, to: int, epochs: tuple[int, ...], **fields: Any) -> protocol.Handshake:
-        own = self.own
+        own = self._own
         return protocol.Handshake(
             protocol.VERSION, own.cluster_id, own.number, to, epochs, generation=own.generation, **fields
         )
@@ -125,12 +146,23 @@ class Dialer:
         if peer is None or not peer.peer_urls:
             raise protocol.PeerError(f"server {to} has no known address")
         try:
-            epochs = await self._publish_epochs()
+            epochs = await self._folder.publish_epochs()
         except DiskError as error:
             self.fail(error)
             raise
         token = self._random.getrandbits(63)
-        handshake = self._handshake(to, epochs, client_urls=self._client_urls, token=token, member=self._me, **purpose)
+        epoch = self._folder.epoch_of(to)
+        proof = None if epoch is None else protocol.EpochProof(epoch, token)
+        handshake = self._handshake(
+            to,
+            epochs,
+            client_urls=self._client_urls,
+            token=token,
+            member=self._me,
+            unique_id=self.own.unique_id,
+            challenge=proof.challenge if proof else None,
+            **purpose,
+        )
         url, *other_urls = peer.peer_urls
         self._dialing[token] = to
         try:
@@ -138,7 +170,7 @@ class Dialer:
                 reader, writer, answer = await shake_hands(url, handshake, self._tls)
             if answer.refusal:
                 writer.close()
-            self._require_accepted(handshake, answer)
+            self._require_accepted(handshake, answer, is_verified=proof is not None and answer.proof == proof.response)
         except protocol.NO_CONNECTION:
             if self.peers.get(to) is peer:
                 self.peers[to] = replace(peer, peer_urls=(*other_urls, url))
@@ -147,12 +179,15 @@ class Dialer:
             del self._dialing[token]
         return reader, writer
 
-    def _require_accepted(self, handshake: protocol.Handshake, answer: protocol.HandshakeAnswer) -> None:
+    def _require_accepted(
+        self, handshake: protocol.Handshake, answer: protocol.HandshakeAnswer, is_verified: bool
+    ) -> None:
+        """Raise PeerError for a refusal. It can stop this server only if it `is_verified` to come from a member."""
         if handshake.question is None:  # otherwise, the folder is not checked
             self.distrusted_by.pop(handshake.to, None)
-        if answer.is_removed:
+        if is_verified and answer.is_removed:
             self.removed()
-        elif answer.is_distrusted:
+        elif is_verified and answer.is_distrusted:
             self.distrusted_by[handshake.to] = answer.refusal
             self.distrusted(self.distrusted_by)
         if answer.refusal:
@@ -180,16 +215,19 @@ class Dialer:
 
     def found_at(self, sender: Member, url: str) -> None:
         """Connect to an admitted server at the URL where it has confirmed its connection."""
-        known = self._contacts.get(sender.number)
-        self._set_peer(replace(known or sender, peer_urls=(url, *(known.peer_urls if known else ()))))
-        unknown = [number for number in self.peers if number not in self._contacts]
-        for number in unknown[:-MAX_GUESTS]:
-            del self.peers[number]
+        if not self.is_known_at(sender.number, url):
+            self.guests[sender.number] = replace(sender, peer_urls=(url,))
+        self._update_peer(sender.number, url)
+
+    def forget_guest(self, number: int) -> None:
+        del self.guests[number]
+        self.distrusted_by.pop(number, None)
+        self._update_peer(number)
 
     def require_dialing(self, to: int, token: int) -> None:
         """Raise PeerError unless this server is opening a connection to server `to` with this token."""
         if self._dialing.get(token) != to:
-            raise protocol.PeerError(f"{self.own.me.name} has not opened this connection")
+            raise protocol.PeerError(f"{self._own.me.name} has not opened this connection")
 
 
 def valid_urls(member: Member) -> tuple[str, ...]:

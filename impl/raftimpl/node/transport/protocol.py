@@ -4,8 +4,9 @@ A frame is a length in four bytes, big-endian, then that number of bytes.
 """
 
 import asyncio
+import hashlib
 from collections.abc import Callable, Mapping
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 import msgspec
 
@@ -23,7 +24,7 @@ receivers refuse them. tests/system/cluster/test_upgrade.py has the fields of th
 """
 
 HANDSHAKE_TIMEOUT_S = 5.0
-"""For connecting and the handshake, and for the acknowledgement of a piece of a snapshot."""
+"""For connecting and the handshake."""
 
 CONFIRMATION_TIMEOUT_S = 3.0
 """For a server to confirm that a connection is its own. This happens during the handshake."""
@@ -55,7 +56,8 @@ class Handshake(
 
     `epochs` and `generation` are those of the sender's folder (see `raftimpl.node.storage.data_dir`), `client_urls`
     are its URLs for clients, `token` is a random number that identifies this connection. `member` describes the sender
-    to a receiver that does not know it.
+    to a receiver that does not know it. `unique_id` is that of the sender's cluster, if it knows it. With a
+    `challenge`, the sender has met the receiver before, and asks it to prove that: see `EpochProof`.
     """
 
     version: int
@@ -73,6 +75,8 @@ class Handshake(
     measures_read: bool = False
     member: Member | None = None
     generation: int = 0
+    unique_id: int | None = None
+    challenge: bytes | None = None
 
     @property
     def is_first_start(self) -> bool:
@@ -95,13 +99,34 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
     """The answer to a handshake: the reason of a refusal, "" if the connection is accepted.
 
     `is_distrusted` means that the reason is the data folder or the identity of the connecting server, `is_removed` that
-    its removal is committed. A server that joins the cluster gets the members with its own number.
+    its removal is committed. A server that joins the cluster gets the members with its own number. `proof` answers
+    the `challenge` of the handshake.
     """
 
     refusal: str = ""
     is_distrusted: bool = False
     admission: Members | None = None
     is_removed: bool = False
+    proof: bytes | None = None
+
+
+class EpochProof(NamedTuple):
+    """Shows a server that an answer comes from the data folder that it has met before, not just from that address.
+
+    Both know an `epoch` of that folder. Neither value reveals it, and both are valid only for the connection with this
+    `token`.
+    """
+
+    epoch: int
+    token: int
+
+    @property
+    def challenge(self) -> bytes:
+        return hashlib.sha256(b"challenge %d %d" % self).digest()
+
+    @property
+    def response(self) -> bytes:
+        return hashlib.sha256(b"response %d %d" % self).digest()
 
 
 class ClockedMessage(msgspec.Struct, frozen=True, array_like=True):

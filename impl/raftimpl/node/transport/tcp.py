@@ -9,15 +9,14 @@ to confirm the connection. So an attacker who reaches the peer port cannot imper
 address. `raftimpl.node.transport.admission` has the rules, and their exception for servers without a leader.
 
 Then come frames, each a message with its sender's logical clock, in MessagePack. Each snapshot has a separate
-connection, and its receiver acknowledges every piece. Questions that are not part of
-Raft also use a separate connection.
+connection: see `raftimpl.node.transport.snapshot_transfer`. So does each question that is not part of Raft.
 """
 
 import asyncio
 import socket
 import ssl
 from collections import Counter, defaultdict
-from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator
 from contextlib import closing, contextmanager, suppress
 from typing import Any
 
@@ -31,13 +30,10 @@ from raftimpl.net.listener import Address, Listener
 from raftimpl.net.threads import to_thread
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.driver.interfaces import Receiver
-from raftimpl.node.driver.snapshotter import load_replica
 from raftimpl.node.errors import DiskError, StateMachineError
 from raftimpl.node.membership import MAX_READ_ELECTION_TIMEOUTS, Roster
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import DataDir
-from raftimpl.node.storage.files import CHUNK_BYTES
-from raftimpl.node.storage.snapshots import snapshot_index
 from raftimpl.node.transport import admission, protocol
 from raftimpl.node.transport.dialer import (
     MAX_RETRY_DELAY_S,
@@ -47,11 +43,15 @@ from raftimpl.node.transport.dialer import (
     detect_broken_network,
     valid_urls,
 )
+from raftimpl.node.transport.snapshot_transfer import SnapshotReceiver, send_snapshot
 from raftimpl.node.transport.tls import require_certificate_for
 
 MAX_UNIDENTIFIED = 64
 """Beyond it, the oldest connection from the address with the most of them is dropped. Another server is identified
 within a few round trips."""
+
+MAX_GUESTS = 16
+"""Beyond it, the oldest one is forgotten."""
 
 
 class Acceptor:
@@ -148,6 +148,7 @@ class TcpTransport:
         """The client URLs that other servers have announced."""
         self._links: dict[int, Link] = {}
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
+        self._snapshot_receiver = SnapshotReceiver(folder)
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
         """The tasks that receive, by sender and purpose: "messages" or "snapshot"."""
         # One for each server: the rate limit of one must not hide another one's warnings.
@@ -161,6 +162,7 @@ class TcpTransport:
         self._dialer.distrusted = driver.distrusted
         self._dialer.removed = driver.on_removed
         self._dialer.fail = driver.fail
+        self._dialer.applied_cluster_id = lambda: driver.replica.cluster_id
         self._acceptor.start()
 
     def set_roster(self, roster: Roster) -> None:
@@ -172,12 +174,29 @@ class TcpTransport:
         """Connect to new members, and end the connections of removed ones."""
         peers = self._dialer.peers
         for gone in self._links.keys() - peers.keys():
-            self._links.pop(gone).task.cancel()
-        for (sender, _), task in list(self._incoming.items()):
-            if sender not in peers:
-                task.cancel()
+            self._disconnect(gone)
         for peer in peers.keys() - self._links.keys():
             self._links[peer] = Link(self._dialer, peer)
+
+    def _disconnect(self, peer: int) -> None:
+        self._links.pop(peer).task.cancel()
+        self.client_urls.pop(peer, None)
+        if peer in self._snapshot_tasks:
+            self._snapshot_tasks[peer].cancel()
+        for (sender, _), task in self._incoming.items():
+            if sender == peer:
+                task.cancel()
+
+    @property
+    def guests(self) -> Collection[int]:
+        return self._dialer.guests
+
+    def forget_guest(self, guest: int) -> None:
+        url = self._dialer.guests[guest].peer_urls[0]
+        logger.info("forgot a server that was admitted at an unknown address", peer=self._names[guest], url=url)
+        self._dialer.forget_guest(guest)
+        self._disconnect(guest)
+        self._connect()
 
     def refuse(self, sender: int, reason: str) -> None:
         self._warn_invalid[sender](peer=self._names[sender], reason=reason)
@@ -217,33 +236,17 @@ class TcpTransport:
         except protocol.NO_CONNECTION:
             return
         try:
-            for chunk in await to_thread(self._folder.read_snapshot, name):
-                protocol.write_frame(writer, chunk)
-                await writer.drain()
-                await self._acknowledged(to, reader)
-            protocol.write_frame(writer, b"")
-            protocol.write_frame(writer, ENCODER.encode(protocol.ClockedMessage(clock, message)))
-            with suppress(EOFError):  # the connection ends when the snapshot is installed
-                while True:
-                    await self._acknowledged(to, reader)
-            logger.info("sent a snapshot", to=self._names[to], index=message.snapshot.last_included_index)
-            await asyncio.sleep(MIN_RETRY_DELAY_S)  # the response comes on another connection
-        except (OSError, EOFError, TimeoutError, protocol.PeerError, DiskError) as error:
+            with closing(writer):
+                chunks = await to_thread(self._folder.read_snapshot, name)
+                last = protocol.ClockedMessage(clock, message)
+                await send_snapshot(chunks, last, reader, writer, lambda: self.driver.heard_from(to))
+        except (OSError, EOFError, protocol.PeerError, DiskError) as error:
             logger.warning("failed to send a snapshot", to=self._names[to], error=str(error) or type(error).__name__)
             await asyncio.sleep(MAX_RETRY_DELAY_S)
-        finally:
-            writer.close()
-
-    async def _acknowledged(self, to: int, reader: asyncio.StreamReader) -> None:
-        """Wait until a piece of a snapshot is acknowledged.
-
-        Raises PeerError, with the reason, if the snapshot is refused.
-        """
-        async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
-            refused = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
-        if refused:
-            raise protocol.PeerError(refused.decode(errors="replace"))
-        self.driver.heard_from(to)
+        else:
+            logger.info("sent a snapshot", to=self._names[to], index=message.snapshot.last_included_index)
+            # The response comes after an fsync, on another connection. Until then, the core must not send it again.
+            await asyncio.sleep(self.driver.timing.election_timeout)
 
     async def ask(self, to: int, question: int) -> float | None:
         """Return a server's `answer` to a question; None if it has none, or does not respond."""
@@ -309,6 +312,7 @@ class TcpTransport:
     async def _identify(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> protocol.Handshake | None:
         """Answer a handshake; return it if the connection is accepted."""
         peer = "unknown"
+        proof = None
         remote = writer.get_extra_info("peername")  # uvloop may raise once the connection has ended
         async with asyncio.timeout(protocol.HANDSHAKE_TIMEOUT_S):
             encoded = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
@@ -316,21 +320,27 @@ class TcpTransport:
                 with suppress(MalformedInputError):
                     peer = self._names.get(protocol.decode_version(encoded).sender, peer)
                 handshake = protocol.read_handshake(encoded, self._names)
-                answer = await self._answer(handshake, writer.get_extra_info("peercert"))
+                certificate = writer.get_extra_info("peercert")
+                if handshake.challenge is not None:
+                    proof = admission.proof_for(handshake, await self._folder.publish_epochs())
+                answer = await self._answer(handshake, certificate, has_met=proof is not None)
             except protocol.PeerError as error:
                 answer = protocol.refusal_of(error)
                 self._warn_refused[peer](peer=peer, reason=str(error), remote=remote)
-            protocol.write_frame(writer, ENCODER.encode(answer))
+            protocol.write_frame(writer, ENCODER.encode(replace(answer, proof=proof)))
             await writer.drain()
         return None if answer.refusal else handshake
 
-    async def _answer(self, handshake: protocol.Handshake, certificate: Any) -> protocol.HandshakeAnswer:
-        """Return the answer to a handshake that is accepted. Raises PeerError, with the reason, for others."""
+    async def _answer(self, handshake: protocol.Handshake, certificate: Any, has_met: bool) -> protocol.HandshakeAnswer:
+        """Return the answer to a handshake that is accepted. Raises PeerError, with the reason, for others.
+
+        `has_met` is whether the sender has shown that it knows an epoch of this server.
+        """
         own = self._dialer.own
         if handshake.joins_at is not None:
             if await self.driver.measure_read() is None:
                 raise protocol.PeerError(f"{own.me.name} does not reach a quorum")
-            identity = admission.admit_joiner(handshake.joins_at, own, self.roster, self._seen_servers())
+            identity = admission.admit_joiner(handshake.joins_at, self._dialer.own, self.roster, self._seen_servers())
             return protocol.HandshakeAnswer(admission=identity)
         founder = handshake.founder
         if founder:
@@ -340,7 +350,14 @@ class TcpTransport:
         if handshake.token_to_confirm is not None:
             self._dialer.require_dialing(handshake.sender, handshake.token_to_confirm)
             return protocol.HandshakeAnswer()
-        sender = with_certified_urls(self._expected_sender(handshake), certificate)
+        if handshake.challenge is not None and not has_met:
+            raise protocol.PeerError(
+                f"{admission.sender_name(handshake, self.roster)} has seen {own.me.name} with another data folder, or"
+                " with a newer state of this one: they belong to different clusters, or one has lost votes or entries"
+            )
+        if handshake.snapshot is not None and self._snapshot_receiver.is_loading:
+            raise protocol.PeerError(f"{own.me.name} is still loading a snapshot")
+        sender = with_certified_urls(self._expected_sender(handshake, has_met), certificate)
         if handshake.question is None:  # the answers to questions are not secret
             await self._admit(sender, handshake)
         return protocol.HandshakeAnswer()
@@ -348,15 +365,18 @@ class TcpTransport:
     def _seen_servers(self) -> frozenset[int]:
         return self._folder.seen_peers.union(self.driver.replica.sessions)
 
-    def _expected_sender(self, handshake: protocol.Handshake) -> Member:
-        return admission.expected_sender(handshake, self._dialer.peers.get(handshake.sender), self.driver.is_leaderless)
+    def _expected_sender(self, handshake: protocol.Handshake, has_met: bool) -> Member:
+        admits_guest = self.driver.is_leaderless and admission.may_be_guest(handshake, self._dialer.own, has_met)
+        return admission.expected_sender(handshake, self._dialer.peers.get(handshake.sender), admits_guest)
 
     async def _admit(self, sender: Member, handshake: protocol.Handshake) -> None:
         """Raise PeerError, with the reason, unless the connection is the sender's, and its data folder is intact."""
         url = await self._dialer.confirm(sender, handshake.token)
         name = admission.name_of(sender)
         me = self._dialer.own.me.name
-        if not await self._folder.accept_peer(sender.number, handshake.epochs):
+        # The epochs of an unknown guest are not recorded: the real member with its number would be refused for good.
+        is_stranger = not self._dialer.is_known_at(sender.number, url) and self._folder.epoch_of(sender.number) is None
+        if not (is_stranger or await self._folder.accept_peer(sender.number, handshake.epochs)):
             raise protocol.DistrustedError(  # the folder of this server may also be the old copy
                 f"{me} has seen {name} with another data folder, or with a newer state of this one: {name} or {me}"
                 " has an old data folder, and has lost votes or entries. Stop that server, and restore its folder"
@@ -367,11 +387,23 @@ class TcpTransport:
                 f"{name} does not trust the data folder of {me}, so {me} does not listen to {name}"
             )
         admission.require_same_cluster(handshake, self._dialer.own, self.roster)  # it may have been removed meanwhile
-        known = self._dialer.peers.get(sender.number)
-        if known is None or url not in known.peer_urls:
-            logger.warning("admitted a server at an unknown address, because there is no leader", peer=name, url=url)
+        self._use_url(sender, url)
         self.client_urls[sender.number] = handshake.client_urls
-        self._dialer.found_at(sender, url)
+
+    def _use_url(self, sender: Member, url: str) -> None:
+        """Connect to a server where it has confirmed its connection. Raises PeerError if it is too late for a guest."""
+        dialer = self._dialer
+        known = dialer.peers.get(sender.number)
+        if known is None or url not in known.peer_urls:
+            name = admission.name_of(sender)
+            if not self.driver.is_leaderless:  # the confirmation has taken time
+                raise protocol.PeerError(f"{name} is not known at {url}")
+            logger.warning("admitted a server at an unknown address, because there is no leader", peer=name, url=url)
+        if sender.number in dialer.guests and url not in dialer.guests[sender.number].peer_urls:
+            self.forget_guest(sender.number)
+        dialer.found_at(sender, url)
+        for oldest in list(dialer.guests)[:-MAX_GUESTS]:
+            self.forget_guest(oldest)
         self._connect()
 
     async def _receive_messages(self, sender: int, reader: asyncio.StreamReader) -> None:
@@ -393,42 +425,11 @@ class TcpTransport:
     async def _receive_snapshot(
         self, sender: int, name: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter
     ) -> None:
-        """Store a snapshot, then deliver its InstallSnapshot message.
-
-        The state machine is loaded before the snapshot becomes durable: a server could not restart from an invalid
-        snapshot. Loading takes long, so every piece is acknowledged.
-        """
-        loop = asyncio.get_running_loop()
-
-        def acknowledge() -> None:
-            self.driver.heard_from(sender)
-            protocol.write_frame(writer, b"")
-
-        async def chunks() -> AsyncIterator[bytes]:
-            while chunk := await protocol.read_frame(reader, max_bytes=CHUNK_BYTES):
-                yield bytes(chunk)
-                acknowledge()
-                await writer.drain()
-
-        def acknowledged(pieces: Iterable[bytes]) -> Iterator[bytes]:
-            for piece in pieces:
-                loop.call_soon_threadsafe(acknowledge)
-                yield piece
-
         try:
-            replica = await self._folder.receive_snapshot(
-                name, chunks(), lambda pieces: load_replica(name, acknowledged(pieces), self.driver.new_machine)
-            )
-            received = protocol.decode_message(await protocol.read_frame(reader))
-            message = received.message
-            installed = message.snapshot if isinstance(message, InstallSnapshot) else None
-            if installed is None or (installed.content, installed.last_included_index) != (name, snapshot_index(name)):
-                raise MalformedInputError(f"the message after snapshot {name.decode()} does not install it")
+            await self._snapshot_receiver.receive(sender, name, reader, writer, self.driver)
         except MalformedInputError as error:
             self._warn_invalid[sender](peer=self._names[sender], reason=str(error))
             protocol.write_frame(writer, str(error).encode()[: protocol.MAX_HANDSHAKE_BYTES])
-            return
-        self.driver.receive(sender, message, received.clock, replica)
 
 
 def with_certified_urls(sender: Member, certificate: Any) -> Member:

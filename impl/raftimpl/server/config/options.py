@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.logs import LEVELS
 from raftimpl.net.tls import TlsFiles
-from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, founders, parse_url
+from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, founders, parse_url, urls_by_name
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import Member
@@ -112,6 +112,7 @@ class ServerConfiguration(NamedTuple):
             keeps_quorum=self.options.strict_reconfig_check,
             max_learners=1,  # as in etcd
             client_urls=tuple(map(str, self.client_urls)),
+            given_urls=urls_by_name(members_of(self.options)) if gives_peer_urls(self.options) else {},
             listen_option="--listen-peer-urls",
         )
 
@@ -226,6 +227,12 @@ def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS)
         retention=retention_of(options.auto_compaction_mode or "periodic", options.auto_compaction_retention or "0"),
         api=api_options_of(options),
     )
+
+
+def gives_peer_urls(options: ServerOptions) -> bool:
+    """Return whether the options tell where servers are. As in etcd, they need not after the first start."""
+    default = ServerOptions().initial_advertise_peer_urls
+    return bool(options.initial_cluster) or options.initial_advertise_peer_urls != default
 
 
 def with_options(recorded: Members, options: ServerOptions) -> Members:

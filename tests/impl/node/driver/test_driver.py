@@ -199,6 +199,7 @@ async def test_a_slow_follower_gets_a_snapshot() -> None:
         behind = await world.follower()
         leader = await world.leader()
         world.isolate(behind.state.id)
+        await asyncio.sleep(3)  # until the leader no longer waits for it
         for number in range(100):
             await leader.write(Put(b"%d" % (number % 7), b"%d" % number))
         assert leader.state.log.first_index > behind.state.log.last_index + 1

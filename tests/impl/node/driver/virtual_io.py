@@ -191,6 +191,8 @@ class VirtualNetwork:
 class VirtualTransport:
     """The network access of one server."""
 
+    guests = ()
+
     def __init__(self, network: VirtualNetwork, server: int) -> None:
         self._network = network
         self._server = server
@@ -200,6 +202,9 @@ class VirtualTransport:
 
     def snapshots_under_way(self) -> tuple[int, ...]:
         return ()
+
+    def is_connected(self, peer: int) -> bool:
+        return peer in self._network._nodes and not self._network._is_cut(peer, self._server)
 
     def start(self, node: Driver) -> None:
         self._network.connect(self._server, node)

@@ -1,0 +1,111 @@
+"""The transfer of a snapshot, on a connection of its own.
+
+The sender writes a frame for each chunk, an empty frame, and the InstallSnapshot message. The receiver acknowledges
+each chunk with an empty frame, or refuses the snapshot with the reason. It closes the connection after loading it.
+
+There is no timeout: sending, verifying and loading all take longer for a larger state, and another attempt would take
+as long. If a machine or the network fails, TCP ends the connection: see `detect_broken_network`.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Callable, Iterable
+from contextlib import ExitStack, suppress
+
+from raftimpl.codec import ENCODER
+from raftimpl.core.types import InstallSnapshot, MalformedInputError
+from raftimpl.node.driver.interfaces import Receiver
+from raftimpl.node.driver.snapshotter import load_replica
+from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.storage.files import CHUNK_BYTES
+from raftimpl.node.storage.snapshots import snapshot_index
+from raftimpl.node.transport import protocol
+
+KEEPALIVE_INTERVAL_S = 1.0
+"""Between acknowledgements while a snapshot is loaded. Proxies and earlier versions end a silent connection."""
+
+
+async def send_snapshot(
+    chunks: Iterable[bytes],
+    message: protocol.ClockedMessage,
+    reader: asyncio.StreamReader,
+    writer: asyncio.StreamWriter,
+    on_acknowledged: Callable[[], None],
+) -> None:
+    """Send a snapshot, and wait until it is loaded. Raises OSError, EOFError, and PeerError if it is refused."""
+
+    async def acknowledgement() -> None:
+        refusal = await protocol.read_frame(reader, max_bytes=protocol.MAX_HANDSHAKE_BYTES)
+        if refusal:
+            raise protocol.PeerError(refusal.decode(errors="replace"))
+        on_acknowledged()
+
+    for chunk in chunks:
+        protocol.write_frame(writer, chunk)
+        await writer.drain()
+        await acknowledgement()
+    protocol.write_frame(writer, b"")
+    protocol.write_frame(writer, ENCODER.encode(message))
+    with suppress(EOFError):
+        while True:
+            await acknowledgement()
+
+
+class SnapshotReceiver:
+    """Stores and loads the snapshots of other servers.
+
+    Once a snapshot has arrived, it no longer needs its connection. While it `is_loading`, the caller must refuse other
+    snapshots: if each new attempt replaced the last, a slow `restore` might never end.
+    """
+
+    def __init__(self, folder: DataDir) -> None:
+        self._folder = folder
+        self._keepalives: set[asyncio.Task[None]] = set()
+
+    @property
+    def is_loading(self) -> bool:
+        return bool(self._keepalives)
+
+    async def receive(
+        self, sender: int, name: bytes, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, driver: Receiver
+    ) -> None:
+        """Store a snapshot, then deliver its InstallSnapshot message.
+
+        The state machine is loaded before the snapshot becomes durable: a server could not restart from an invalid
+        snapshot. Raises MalformedInputError for such a snapshot, and the errors of the connection and the disk.
+        """
+        last: protocol.ClockedMessage | None = None
+
+        async def chunks() -> AsyncIterator[bytes]:
+            nonlocal last
+            while chunk := await protocol.read_frame(reader, lambda: driver.heard_from(sender), CHUNK_BYTES):
+                yield bytes(chunk)
+                driver.heard_from(sender)
+                protocol.write_frame(writer, b"")
+                await writer.drain()
+            last = protocol.decode_message(await protocol.read_frame(reader))
+            require_installs(last, name)
+            keepalive = asyncio.create_task(keep_acknowledging(writer))
+            self._keepalives.add(keepalive)
+            loading.callback(self._keepalives.remove, keepalive)
+            loading.callback(keepalive.cancel)
+
+        with ExitStack() as loading:
+            replica = await self._folder.receive_snapshot(
+                name, chunks(), lambda pieces: load_replica(name, pieces, driver.new_machine)
+            )
+        assert last is not None
+        driver.receive(sender, last.message, last.clock, replica)
+
+
+def require_installs(received: protocol.ClockedMessage, name: bytes) -> None:
+    """Raise MalformedInputError unless a message installs the snapshot with this name."""
+    message = received.message
+    installed = message.snapshot if isinstance(message, InstallSnapshot) else None
+    if installed is None or (installed.content, installed.last_included_index) != (name, snapshot_index(name)):
+        raise MalformedInputError(f"the message after snapshot {name.decode()} does not install it")
+
+
+async def keep_acknowledging(writer: asyncio.StreamWriter) -> None:
+    while True:
+        await asyncio.sleep(KEEPALIVE_INTERVAL_S)
+        protocol.write_frame(writer, b"")
