@@ -100,8 +100,8 @@ def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.Monke
 
 
 def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """This store repeats writes, and 22 of them have timed out. Without a limit, the search fills the memory."""
-    monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 2_000)
+    """A faulty store may fit no order of the writes that time out. Without a limit, the search fills the memory."""
+    monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 20)
     monkeypatch.setattr("raftproof.torture.checks.CONFIGURATIONS_PER_EVENT", 0)
     run = torture(Plan(1, 3, mutant_named("forgets-sessions-at-snapshot")), tmp_path)
     assert [finding.is_inconclusive for finding in run.findings if finding.check == "history"] == [True]

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 
 from raftimpl.node import (
+    AlreadyAppliedError,
     ConfigurationError,
     DiskError,
     Limits,
@@ -233,6 +234,63 @@ async def test_a_node_that_has_joined_votes(cluster: Cluster) -> None:
     new = await cluster.start("b")
     await new.wait_joined()
     assert not new.is_learner
+
+
+@dataclass
+class Receipt:
+    total: int
+    text: str
+
+
+class Cashier(Counter):
+    def apply(self, command: Add) -> Receipt:
+        return Receipt(super().apply(command), "x" * command.amount)
+
+
+@with_cluster()
+async def test_a_retry_gets_the_first_result_at_any_node_also_after_a_snapshot(cluster: Cluster) -> None:
+    for name in "ab":
+        await cluster.start(name, Cashier, limits=LIMITS._replace(retained_entries=1))
+    attempts = [node.propose(Add(2), request_id="small") for node in cluster.values() for _ in range(2)]
+    assert await asyncio.gather(*attempts) == [Receipt(2, "xx")] * 4
+    await cluster["a"].propose(Add(2_000), request_id="large")
+    for _ in range(30):
+        await cluster["a"].propose(Add(1))
+    late = await cluster.start("c", Cashier)
+    await late.read()
+    assert late.driver.state.log.first_index > 10
+    assert await late.propose(Add(2), request_id="small") == Receipt(2, "xx")
+    with pytest.raises(AlreadyAppliedError, match="'large'"):
+        await late.propose(Add(2_000), request_id="large")
+    assert (await late.read()).value == 2_032
+
+
+@with_cluster("a")
+async def test_request_ids_are_remembered_within_the_window(cluster: Cluster) -> None:
+    async with await cluster.start("a", limits=Limits(request_ids=3)) as node:
+        assert [await node.propose(Add(1), request_id=id) for id in "abcabcd"] == [1, 2, 3, 1, 2, 3, 4]
+    node = await cluster.start("a")  # the log, not the options, tells which ones were forgotten
+    assert [await node.propose(Add(1), request_id=id) for id in "ba"] == [2, 5]
+    for invalid in ("", 7, b"bytes", "x" * 129, "\ud800"):
+        with pytest.raises(RequestRefusedError, match="expected a string of 1 to 128 bytes"):
+            await node.propose(Add(1), request_id=invalid)
+
+
+@with_cluster("a")
+async def test_a_grown_cluster_starts_at_new_addresses(cluster: Cluster) -> None:
+    first = await cluster.start("a")
+    for name in "bc":
+        await first.add_member(cluster.urls[name])
+        await (await cluster.start(name)).wait_joined()
+    await asyncio.gather(*(node.read() for node in cluster.values()))
+    await asyncio.gather(*(node.stop(transfer=False) for node in cluster.values()))
+    cluster.urls = {name: f"http://127.0.0.1:{port}" for name, port in zip("abc", free_ports(3), strict=True)}
+    cluster.peers = cluster.urls
+    for name in "bc":
+        await cluster.start(name)
+    assert await cluster["b"].propose(Add(1)) == 1
+    assert cluster["b"].cluster_id == first.cluster_id
+    await until(lambda: (cluster.urls["c"],) in [member.peer_urls for member in cluster["b"].members()])
 
 
 class Collector(Counter):

@@ -11,6 +11,7 @@ from raftimpl.node.records import Member
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
+from raftproof.torture.simulated.disk import SimulatedDataDir
 from raftproof.torture.simulated.network import VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.server import LIMITS, VirtualServer, founder_options, options_for
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
@@ -24,9 +25,11 @@ class Machines(dict[int, VirtualServer]):
     def __init__(self) -> None:
         self.network = VirtualNetwork(Random(1))
         self.limits = LIMITS
+        self.seed = "test"
 
     def start(self, number: int, options: ServerOptions) -> None:
-        self[number] = VirtualServer(options, Build(listener=VirtualListener), self.network, "test")
+        build = Build(folder=SimulatedDataDir, listener=VirtualListener)
+        self[number] = VirtualServer(options, build, self.network, self.seed)
         self[number].limits = self.limits
         self[number].start()
 

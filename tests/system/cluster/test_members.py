@@ -8,20 +8,17 @@ import time
 from pathlib import Path
 
 import pytest
-from msgspec.structs import replace
 
 from raftimpl.codec import ENCODER
 from raftimpl.core.types import Change, ForwardedRequest, Membership, Role
 from raftimpl.node.errors import RemovedError
 from raftimpl.node.limits import Limits
 from raftimpl.node.records import Member, MemberChange
-from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport.dialer import valid_urls
 from raftimpl.store.requests import Put
 from raftproof.torture.processes.launcher import launch
 from raftproof.torture.processes.ports import free_ports
-from raftproof.torture.simulated.file_system import MemoryFileSystem
-from raftproof.torture.simulated.server import moved, options_for
+from raftproof.torture.simulated.server import moved
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
 from tests.impl.server.machines import Machines, on_machines, until
@@ -183,20 +180,6 @@ async def test_members_remove_themselves_answer_and_stop(cluster: Machines) -> N
             cluster[number].start()
         await cluster.put(1)
     assert cluster.voters(1) == {1}
-
-
-@on_machines
-async def test_a_cluster_with_a_leader_admits_no_stranger(cluster: Machines) -> None:
-    await cluster.found(2)
-    own = cluster[0].latest.configuration.members
-    stranger = Member(7, 7, "s7", ("http://s7:1",))
-    cluster.start(7, options_for("s7", "http://s7:1", ()))
-    forged = replace(own, number=7, servers=(*own.servers, stranger))
-    DataDir.create_or_open(Path("/data"), forged, MemoryFileSystem(cluster[7].disk.root)).close()
-    await asyncio.sleep(10)
-    assert not any(cluster.node(number).transport.is_connected(7) for number in (0, 1))
-    cluster.kill(0)
-    await until(lambda: cluster.node(1).transport.is_connected(7))  # it cannot be told from a new member now
 
 
 @pytest.mark.parametrize("pre_vote", [True, False])

@@ -18,13 +18,14 @@ from raftproof.cli.main import main
 from tests.conftest import ROOT
 from tests.system.cluster.processes import Running, running
 
-COMPATIBLE = "0d46f73"
+COMPATIBLE = ("0d46f73", "f418f71c")
+"""The first has no file `committed`. Neither has a unique id for its cluster, or proves its refusals."""
 
 INCOMPATIBLE = "f546f60"
 """Its leaders refuse the field `change` of a forwarded write silently, and remain leaders."""
 
 OLD_MAIN = "from raftcheck.cli import main; raise SystemExit(main())"
-"""`python -m raftproof` for these commits, in which the package had another name."""
+"""`python -m raftproof` for the commits in which the package had another name."""
 
 FIELDS = {
     1: {
@@ -68,18 +69,22 @@ def running_commit(commit: str, folder: Path) -> Iterator[Running]:
     if not shutil.which("git") or subprocess.run(command, capture_output=True, check=False).returncode:
         pytest.skip(f"this copy of the repository does not have the commit {commit}")
     subprocess.run(["tar", "-xf", archive], cwd=folder, check=True)
-    (folder / "checker/raftproof.py").write_text(OLD_MAIN)
+    if not (folder / "checker/raftproof").exists():
+        (folder / "checker/raftproof.py").write_text(OLD_MAIN)
     with pytest.MonkeyPatch.context() as patch:
         patch.setenv("PYTHONPATH", os.pathsep.join(str(folder / package) for package in packages))
         with running(folder, options=["--snapshot-count", "20"]) as cluster:
             patch.undo()
-            assert not (folder / "s1" / "committed").exists()
+            cluster.wait_for_log(0, '"serving"')
+            [serving] = [line for line in cluster.logs(0) if line["event"] == "serving"]
+            assert "cluster" in serving, "the current code logs the id later"
             yield cluster
 
 
 @pytest.mark.thorough
+@pytest.mark.parametrize("commit", COMPATIBLE)
 @pytest.mark.parametrize("leader_first", [True, False])
-def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool) -> None:
+def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, commit: str) -> None:
     written: dict[str, str] = {}
 
     def write(*servers: int) -> None:
@@ -88,8 +93,9 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool) -> 
             written[key] = "x"
         assert all(cluster.client(server).all_keys() == written for server in servers)
 
-    with running_commit(COMPATIBLE, tmp_path) as cluster:
+    with running_commit(commit, tmp_path) as cluster:
         write(0, 1, 2)
+        cluster_id = cluster.client(0).status()["header"]["cluster_id"]
         cluster.client(0).call("cluster/member/add", {"peerURLs": ["http://127.0.0.1:1"]})
         (tmp_path / "backup.db").write_bytes(cluster.client(0).snapshot())
         leader = cluster.leader()
@@ -101,6 +107,7 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool) -> 
             cluster.wait_for_log(server, '"serving"')
             assert cluster.client(server).get(f"k{len(written) - 1}", serializable=True) == "x"
             write(0, 1, 2)
+        assert {cluster.client(server).status()["header"]["cluster_id"] for server in range(3)} == {cluster_id}
         members = cluster.client(0).call("cluster/member/list", {})["members"]
         assert sorted(member.get("isLearner", False) for member in members) == [False, False, False, True]
     restored = tmp_path / "restored"

@@ -93,8 +93,10 @@ class SnapshotReceiver:
             replica = await self._folder.receive_snapshot(
                 name, chunks(), lambda pieces: load_replica(name, pieces, driver.new_machine)
             )
-        assert last is not None
-        driver.receive(sender, last.message, last.clock, replica)
+            assert last is not None
+            driver.receive(sender, last.message, last.clock, replica)
+            # The response leaves after an fsync, on another connection. Until it arrives, the sender would try again.
+            await asyncio.sleep(driver.timing.election_timeout)
 
 
 def require_installs(received: protocol.ClockedMessage, name: bytes) -> None:

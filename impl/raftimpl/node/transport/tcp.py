@@ -234,6 +234,8 @@ class TcpTransport:
         try:
             reader, writer = await self._dialer.dial(to, snapshot=name)
         except protocol.NO_CONNECTION:
+            # Meanwhile, the follower gets heartbeats. Otherwise each of them would be replaced by another attempt.
+            await asyncio.sleep(self.driver.timing.election_timeout / 2)
             return
         try:
             with closing(writer):
@@ -245,8 +247,7 @@ class TcpTransport:
             await asyncio.sleep(MAX_RETRY_DELAY_S)
         else:
             logger.info("sent a snapshot", to=self._names[to], index=message.snapshot.last_included_index)
-            # The response comes after an fsync, on another connection. Until then, the core must not send it again.
-            await asyncio.sleep(self.driver.timing.election_timeout)
+            await asyncio.sleep(MIN_RETRY_DELAY_S)  # an earlier version closes the connection before it responds
 
     async def ask(self, to: int, question: int) -> float | None:
         """Return a server's `answer` to a question; None if it has none, or does not respond."""

@@ -1,0 +1,107 @@
+"""A follower that needs a snapshot catches up while clients write, however long the transfer and `restore` take."""
+
+import asyncio
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import pytest
+from structlog.testing import capture_logs
+
+from raftimpl.store.requests import DeleteRange, Put
+from raftproof.torture.simulated.server import LIMITS
+from tests.impl.server.machines import Machines, on_machines, until
+
+
+async def fall_behind(cluster: Machines, value: bytes = b"") -> None:
+    """Found a cluster, and keep server 2 down until the leader has compacted the entries that it lacks."""
+    await cluster.found(3)
+    cluster.kill(2)
+    await asyncio.sleep(1)
+    for number in range(3 * LIMITS.snapshot_entries):
+        await cluster[0].call(lambda api, key=b"%d" % number: api.write(Put(key, value)))
+    assert cluster.node(0).state.log.first_index > cluster.node(2).state.log.last_index + 1
+
+
+@asynccontextmanager
+async def steady_writes(cluster: Machines) -> AsyncIterator[list[int]]:
+    """Write ten times a second; yield the lengths of the leader's log."""
+    lengths = []
+
+    async def write() -> None:
+        while True:
+            await cluster[0].call(lambda api: api.write(DeleteRange(b"x" * 100)))  # the log grows, the store does not
+            lengths.append(len(cluster.node(0).state.log.entries))
+            await asyncio.sleep(0.1)
+
+    writing = asyncio.create_task(write())
+    try:
+        yield lengths
+    finally:
+        writing.cancel()
+
+
+async def until_caught_up(cluster: Machines) -> None:
+    await until(lambda: cluster.node(2).replica.applied_index >= cluster.node(0).state.commit_index)
+
+
+@pytest.mark.parametrize("obstacle", ["slow restore", "narrow link", "pause", "resets"])
+def test_one_snapshot_is_enough(obstacle: str) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        follower_loads = []
+        await fall_behind(cluster, b"x" * 3_000)
+        follower = cluster[2]
+        follower.disk.restore_s = 0 if obstacle == "narrow link" else 12
+        if obstacle == "narrow link":
+            cluster.network.bytes_per_s[follower.host_name] = 8_000
+        async with steady_writes(cluster) as lengths:
+            follower.start()
+            await until(lambda: follower.is_serving)
+            receive = cluster.node(2).disk.receive_snapshot
+            cluster.node(2).disk.receive_snapshot = lambda *given: follower_loads.append(given) or receive(*given)
+            await asyncio.sleep(2)
+            if obstacle == "pause":  # as if `restore` held the interpreter's lock
+                follower.process.pause()
+                await asyncio.sleep(10)
+                follower.process.resume()
+            for _ in range(4 if obstacle == "resets" else 0):
+                follower.process.close_sockets()
+                await asyncio.sleep(2)
+            await until_caught_up(cluster)
+            assert len(follower_loads) == 1
+            assert max(lengths) > 5 * LIMITS.snapshot_entries
+            await until(lambda: lengths[-1] < 2 * LIMITS.snapshot_entries)
+
+    scenario()
+
+
+@pytest.mark.parametrize("limit", [{"retained_entries": 20}, {"retained_bytes": 1, "snapshot_bytes": 2_000}])
+def test_the_leader_keeps_entries_only_within_its_limit(limit: dict[str, int]) -> None:
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        cluster.limits = LIMITS._replace(**limit)
+        await fall_behind(cluster)
+        cluster[2].disk.restore_s = 1_000
+        cluster[2].start()
+        async with steady_writes(cluster) as lengths:
+            await until(lambda: any("the log has reached its limit" in line["event"] for line in logs))
+            await asyncio.sleep(0.5)
+        assert lengths[-1] < max(lengths)
+        if "retained_entries" in limit:
+            assert max(lengths) <= LIMITS.snapshot_entries + 20
+
+    with capture_logs() as logs:
+        scenario()
+
+
+@on_machines
+async def test_a_dead_follower_keeps_no_entries(cluster: Machines) -> None:
+    await fall_behind(cluster)
+    cluster[2].disk.restore_s = 1_000
+    cluster[2].start()
+    async with steady_writes(cluster) as lengths:
+        await asyncio.sleep(5)
+        assert lengths[-1] > 3 * LIMITS.snapshot_entries
+        cluster[2].lose_power()
+        await asyncio.sleep(3)
+        assert lengths[-1] < 2 * LIMITS.snapshot_entries
