@@ -53,10 +53,10 @@ USES = {
     "Run a key-value store with etcd's API": (
         Command("cluster", "cluster.cluster", "Run a cluster on this machine"),
         Command("serve", "serve.serve", "Run one server of a cluster"),
-        Command("snapshot status", "snapshot.status", "Verify a backup"),
-        Command("snapshot restore", "snapshot.restore", "Create a server of a new cluster from a backup"),
-        Command("data inspect", "data.inspect", "Find the damage in data folders, and tell what would be lost"),
-        Command("data salvage", "data.salvage", "Copy the usable data of a damaged folder, for a new cluster"),
+        Command("snapshot status", "storage.status", "Verify a backup"),
+        Command("snapshot restore", "storage.restore", "Create a server of a new cluster from a backup"),
+        Command("data inspect", "storage.inspect", "Find the damage in data folders, and tell what would be lost"),
+        Command("data salvage", "storage.salvage", "Copy the usable data of a damaged folder, for a new cluster"),
         Command("torture", "torture.torture", "Run clusters under faults, and judge their behaviour"),
     ),
 }

@@ -1,4 +1,4 @@
-"""`raftproof snapshot`: verify a backup of a cluster, and begin a new cluster with it."""
+"""`raftproof snapshot` and `raftproof data`: verify or restore a backup; inspect or salvage a data folder."""
 
 import os
 from collections.abc import Iterator
@@ -11,7 +11,7 @@ import typer
 from raftimpl.core.types import RaftError
 from raftproof.cli import options as o
 from raftproof.cli.commands.serve import OPTIONS, SERVER
-from raftproof.cli.exits import SUCCESS
+from raftproof.cli.exits import SUCCESS, VIOLATED
 from raftproof.cli.output import print_text, write_document
 from raftproof.errors import UsageError
 from raftproof.files import open_without_waiting, require_writable
@@ -23,6 +23,11 @@ DATA_DIR = SERVER.option("DIR", "New folder for the data. [default: NAME.raftpro
 SKIP_HASH_CHECK = BACKUP.flag("Accept a file without a hash.", "--skip-hash-check")
 BUMP_REVISION = BACKUP.option("N", "Increase the revision, so that clients do not see an old one again.")
 MARK_COMPACTED = BACKUP.flag("Compact the store at that revision; required with --bump-revision.", "--mark-compacted")
+
+FOLDERS = typer.Argument(metavar="DIR...", help="Data folders of stopped servers, or of nodes of the library.")
+FOLDER = typer.Argument(metavar="DIR", help="The damaged data folder. It is only read.")
+TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty folder for the copy.")
+NAME = SERVER.option("NAME", "Name of the server. Needed only if the file `identity` is lost.")
 
 
 def status(file: Annotated[Path, FILE], json: o.JsonOption = None) -> int:
@@ -101,9 +106,79 @@ def restore(
 def open_backup(path: Path) -> Iterator[BinaryIO]:
     """Open a backup. Errors of the file or of the server's code in the block become UsageError."""
     try:
-        with open(path, "rb", buffering=0, opener=open_without_waiting) as file:
+        with usage_errors(), open(path, "rb", buffering=0, opener=open_without_waiting) as file:
             yield file
     except OSError as error:
         raise UsageError(f"cannot read {path}: {error.strerror}") from error
+
+
+def inspect(folders: Annotated[list[Path], FOLDERS], json: o.JsonOption = None) -> int:
+    """Find the damage in data folders, and tell which entries `raftproof data salvage` would keep and lose.
+
+    It changes no byte. Give the folders of all servers: it then names the one with the latest log. For a key-value
+    store, it also prints the revision and the number of keys that would be left.
+
+    Exit codes:
+      0  all folders are intact
+      1  a folder is damaged
+      2  a folder is in use, is not a data folder, or cannot be read
+
+    Examples:
+      raftproof data inspect s1.raftproof
+      raftproof data inspect data/s1 data/s2 data/s3 --json report.json
+    """
+    require_writable(json)
+    with o.importing_server():
+        from raftimpl.node.storage.inspection import inspected
+        from raftproof.report.commands import data_folders
+
+    reports = []
+    for folder in folders:
+        with usage_errors(), inspected(folder) as found:
+            reports.append(data_folders.report_of(found))
+    write_document("data", data_folders.inspection_document(reports), json)
+    print_text(data_folders.inspection_text(reports), json)
+    return VIOLATED if any(report.damage for report in reports) else SUCCESS
+
+
+def salvage(
+    folder: Annotated[Path, FOLDER],
+    target: Annotated[Path, TARGET],
+    name: Annotated[str | None, NAME] = None,
+    json: o.JsonOption = None,
+) -> int:
+    """Copy the usable data of a damaged data folder into a new folder, which can only begin a new cluster.
+
+    This is the last resort: acknowledged writes may be lost. If a majority of the servers is intact, replace the
+    damaged one instead. First choose the best folder with `raftproof data inspect`.
+
+    The copy may lack votes and entries, so it never joins the old cluster. Start it once with --force-new-cluster (in
+    the library, force_new_cluster=True). Then add the other servers as new members, with empty folders.
+
+    Exit codes:
+      0  the copy is complete and durable
+      2  nothing can be saved, or a folder is unusable
+
+    Examples:
+      raftproof data salvage data/s1 data/s1.salvaged
+    """
+    require_writable(json)
+    with o.importing_server():
+        from raftimpl.node.salvage import salvage
+        from raftimpl.node.storage.inspection import inspected
+        from raftproof.report.commands import data_folders
+
+    with usage_errors(), inspected(folder) as found:
+        server = salvage(found, target, name)
+        report = data_folders.report_of(found)
+    write_document("data", data_folders.salvage_document(report, target), json)
+    print_text(data_folders.salvage_text(report, target, server.name), json)
+    return SUCCESS
+
+
+@contextmanager
+def usage_errors() -> Iterator[None]:
+    try:
+        yield
     except RaftError as error:
         raise UsageError(str(error)) from error
