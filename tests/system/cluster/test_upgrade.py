@@ -76,7 +76,7 @@ def running_commit(commit: str, folder: Path) -> Iterator[Running]:
         with running(folder, options=["--snapshot-count", "20"]) as cluster:
             patch.undo()
             cluster.wait_for_log(0, '"serving"')
-            [serving] = [line for line in cluster.logs(0) if line["event"] == "serving"]
+            [serving] = [line for line in cluster.logs(0) if line["msg"] == "serving"]
             assert "cluster" in serving, "the current code logs the id later"
             yield cluster
 
@@ -101,11 +101,14 @@ def test_a_rolling_upgrade_keeps_serving(tmp_path: Path, leader_first: bool, com
         leader = cluster.leader()
         for server in sorted(range(3), key=leader.__eq__, reverse=leader_first):
             assert cluster.terminate(server) == 0
+            known = len(written)
             write(*{0, 1, 2} - {server})
             cluster.servers[server].log.unlink()
             cluster.restart(server)
             cluster.wait_for_log(server, '"serving"')
-            assert cluster.client(server).get(f"k{len(written) - 1}", serializable=True) == "x"
+            if commit == COMPATIBLE[0]:  # without the file `committed`, it has waited for the leader
+                known = len(written)
+            assert cluster.client(server).get(f"k{known - 1}", serializable=True) == "x"
             write(0, 1, 2)
         assert {cluster.client(server).status()["header"]["cluster_id"] for server in range(3)} == {cluster_id}
         members = cluster.client(0).call("cluster/member/list", {})["members"]
