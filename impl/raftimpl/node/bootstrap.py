@@ -108,7 +108,7 @@ async def identity(
         return await first_identity(configuration), True
     if configuration.force_new_cluster:
         with closing(folder_class.create_or_open(configuration.data_dir, members, system)) as folder:
-            members = await force_new_cluster(folder, members, new_machine)
+            members = await force_new_cluster(folder, members, new_machine, has_moved(configuration, system))
     require_not_salvaged(configuration.data_dir, system)
     return members, False
 
@@ -137,13 +137,14 @@ async def join(configuration: NodeConfiguration) -> Members:
     """Return the identity of the member that was added with the peer URLs of this server."""
     me = configuration.me
     question = Handshake(VERSION, 0, NO_SERVER, NO_SERVER, NO_EPOCHS, joins_at=me.peer_urls)
-    reason = "there is no other server among the initial members"
+    reasons: dict[str, str] = {}
     for attempt in range(JOIN_ATTEMPTS):
         await asyncio.sleep(attempt * configuration.timing.election_timeout)
         for url, answer in (await ask_others(configuration, question)).items():
             if answer.admission:
                 return answer.admission.with_me(replace(answer.admission.me, name=me.name))
-            reason = f"{url}: {answer.refusal}"
+            reasons[url] = f"{url}: {answer.refusal}"
+    reason = "; ".join(reasons.values()) or "there is no other server among the initial members"
     raise ConfigurationError(f"no server of the cluster admits this one: {reason}")
 
 
@@ -162,7 +163,7 @@ async def ask_others(configuration: NodeConfiguration, question: Handshake) -> d
     return by_url
 
 
-async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachine) -> Members:
+async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachine, is_moved: bool = False) -> Members:
     """Make this server the only member of its cluster; return its new identity. The folder must then be opened again.
 
     Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged
@@ -181,7 +182,8 @@ async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachi
     replica = replica_from_disk(folder, log.last_index, new_machine)
     replica.applied_index = log.last_index + 1
     replica.last_change = replica.applied_index
-    replica.members = {own.number: replace(replica.members.get(own.number, own.me), name=own.me.name, is_learner=False)}
+    listed = own.me if is_moved else replica.members.get(own.number, own.me)
+    replica.members = {own.number: replace(listed, name=own.me.name, is_learner=False)}
     name = await folder.save_snapshot(replica.applied_index, replica.to_snapshot())
 
     # The generation comes first: the old members must never get the new log.

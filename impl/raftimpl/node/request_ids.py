@@ -15,11 +15,11 @@ MAX_RESULT_BYTES = 1 << 10
 """A larger result is not kept: every node has the results in memory, and in its snapshots."""
 
 
-def require_valid_request_id(request_id: object) -> None:
-    """Raise RequestRefusedError unless a request id can be stored."""
+def valid_request_id(request_id: object) -> str:
+    """Return a request id as a plain string. Raises RequestRefusedError unless it can be stored."""
     with suppress(UnicodeError):
         if isinstance(request_id, str) and 0 < len(request_id.encode()) <= MAX_REQUEST_ID_BYTES:
-            return
+            return request_id.encode().decode()  # msgspec does not encode subclasses
     raise RequestRefusedError(
         Reason.INVALID_COMMAND, f"request_id {request_id!r:.60}: expected a string of 1 to {MAX_REQUEST_ID_BYTES} bytes"
     )

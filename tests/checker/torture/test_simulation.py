@@ -48,7 +48,7 @@ CAUGHT = {
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
-FIRST_SEEDS = {"obeys-uncommitted-removal": 72}
+FIRST_SEEDS = {"obeys-uncommitted-removal": 72, "limits-restore-time": 38}
 """For bugs that few runs show: a seed that does, to save time."""
 
 

@@ -271,6 +271,7 @@ async def test_request_ids_are_remembered_within_the_window(cluster: Cluster) ->
         assert [await node.propose(Add(1), request_id=id) for id in "abcabcd"] == [1, 2, 3, 1, 2, 3, 4]
     node = await cluster.start("a")  # the log, not the options, tells which ones were forgotten
     assert [await node.propose(Add(1), request_id=id) for id in "ba"] == [2, 5]
+    assert await node.propose(Add(1), request_id=type("Id", (str,), {})("a")) == 5
     for invalid in ("", 7, b"bytes", "x" * 129, "\ud800"):
         with pytest.raises(RequestRefusedError, match="expected a string of 1 to 128 bytes"):
             await node.propose(Add(1), request_id=invalid)

@@ -3,6 +3,7 @@
 import asyncio
 from pathlib import Path
 from random import Random
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
@@ -71,6 +72,49 @@ def test_a_server_of_another_cluster_stops_nobody(has_id: bool, monkeypatch: pyt
         assert [cluster.stored_keys(number) - {b"up"} for number in (1, 2)] == [{b"own"}, {b"foreign"}]
 
     scenario()
+
+
+@on_machines
+async def test_a_foreign_server_without_an_id_does_not_take_the_place_of_an_unmet_member(cluster: Machines) -> None:
+    await cluster.found(3)
+    with patch.object(Replica, "awaits_cluster_id", False):
+        twin = await twin_of(cluster)
+    twin.kill(*twin)
+    cluster.kill(2)
+    await cluster.join(await cluster.add("s3", as_learner=True))
+    cluster.seed = "foreign"
+    cluster.start(9, twin[2].options)
+    cluster[9].disk.root = twin[2].disk.root
+    await asyncio.sleep(5)
+    assert not cluster.node(3).transport.is_connected(2)
+    assert not cluster.node(9).transport.guests
+    cluster.kill(9)
+    await asyncio.sleep(0.1)
+    cluster[2].start()
+    await until(lambda: cluster.node(3).transport.is_connected(2))
+
+
+@on_machines
+async def test_a_forced_cluster_lists_its_survivor_at_the_new_address(cluster: Machines) -> None:
+    await cluster.found(1)
+    await cluster.grow("s1")
+    cluster.kill(0, 1)
+    cluster[1].options = replace(moved(cluster[1].options, "http://new:1"), force_new_cluster=True)
+    cluster[1].start()
+    await cluster.put(1)
+    assert [member.peer_urls for member in cluster[1].latest.backend.members()] == [("http://new:1",)]
+
+
+@on_machines
+async def test_another_cluster_among_its_peers_does_not_keep_a_server_from_joining(cluster: Machines) -> None:
+    await cluster.found(1)
+    cluster.start(9, options_for("foreign", "http://foreign:1", ()))
+    await cluster.put(9)
+    await cluster.add("s1")
+    others = ["foreign=http://foreign:1", "s0=http://s0:1"]
+    cluster.start(1, options_for("s1", "http://s1:1", others, initial_cluster_state="existing"))
+    await until(lambda: 1 in cluster.voters(0) or cluster[1].error)
+    assert cluster[1].error is None
 
 
 @pytest.mark.parametrize("is_removed", [True, False])

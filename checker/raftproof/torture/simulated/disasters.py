@@ -241,7 +241,7 @@ class DisasterChecks:
 
 
 async def next_leader(servers: Sequence[VirtualServer], followers: int) -> VirtualServer | None:
-    """Return a new leader as soon as so many followers have stored its first entry; None if that does not happen."""
+    """Return a new leader as soon as this number of followers has stored its first entry; None after a timeout."""
     found: asyncio.Future[VirtualServer] = asyncio.get_running_loop().create_future()
     stored_terms: dict[VirtualServer, int] = {}
 

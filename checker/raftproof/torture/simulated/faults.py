@@ -194,7 +194,7 @@ async def crash_within_join(cluster: VirtualCluster, fault: Fault) -> None:
 
 
 async def are_appended(cluster: VirtualCluster, changes: int) -> bool:
-    """Wait until a leader has appended so many more changes; return False if that takes too long."""
+    """Wait until a leader has appended this number of changes; return False if that takes too long."""
     with suppress(TimeoutError):
         for _ in range(changes):
             cluster.appended_change.clear()

@@ -49,7 +49,7 @@ from raftimpl.node.records import (
     decode_voters_change,
 )
 from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
-from raftimpl.node.request_ids import require_valid_request_id
+from raftimpl.node.request_ids import valid_request_id
 from raftimpl.steps import Steps
 
 RECONNECT_ELECTION_TIMEOUTS = 2
@@ -146,7 +146,7 @@ class Driver:
         """Replicate a command; the future gets its result when this server has applied it: see `Node.propose`."""
         self.require_running()
         if request_id is not None:
-            require_valid_request_id(request_id)
+            request_id = valid_request_id(request_id)
         self._wakeup.set()
         return self._writes.add(self._commands.encode(command), request_id)
 

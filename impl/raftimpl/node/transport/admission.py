@@ -56,6 +56,17 @@ def require_same_cluster(handshake: Handshake, own: Members, roster: Roster) -> 
         raise PeerError(f"invalid sender {handshake.sender}: expected the number of another server")
 
 
+def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool) -> None:
+    """Require of two servers that have never met that both clusters have a unique id, or that neither has."""
+    lacks_id = own.unique_id is None and not awaits_id
+    sender_lacks_id = handshake.unique_id is None and not handshake.awaits_id
+    if (own.unique_id and sender_lacks_id) or (handshake.unique_id and lacks_id):
+        raise PeerError(
+            f"{own.me.name} belongs to another cluster with the same names: an earlier version has founded only one of"
+            " them. All first members of a new cluster need the same version"
+        )
+
+
 def proof_for(handshake: Handshake, epochs: Sequence[int]) -> bytes | None:
     """Return the response to the challenge of a handshake; None if it is about none of this server's `epochs`."""
     proofs = (EpochProof(epoch, handshake.token) for epoch in reversed(epochs))
@@ -99,7 +110,8 @@ def admit_joiner(urls: tuple[str, ...], own: Members, roster: Roster, seen: Coll
             if has_started(member, own, seen):
                 raise lost_folder(member)
             return replace(own, number=member.number, servers=roster.listed())
-    raise DistrustedError(f"no member has the peer URLs {','.join(urls)}: add it first, {HOW_TO_ADD}")
+    # Not final: this server may belong to another cluster, and have the former address of a member.
+    raise PeerError(f"no member has the peer URLs {','.join(urls)}: add it first, {HOW_TO_ADD}")
 
 
 def require_new_founder(founder: Member, cluster_id: int, own: Members, roster: Roster, seen: Collection[int]) -> None:

@@ -96,6 +96,7 @@ class Dialer:
         self.fail: Callable[[Exception], None] = lambda _: None
         """Stops this server after an error of its data folder."""
         self.applied_cluster_id: Callable[[], int | None] = lambda: None
+        self.awaits_id: Callable[[], bool] = lambda: True
 
     @property
     def own(self) -> Members:
@@ -160,6 +161,7 @@ class Dialer:
             token=token,
             member=self._me,
             unique_id=self.own.unique_id,
+            awaits_id=self.awaits_id(),
             challenge=proof.challenge if proof else None,
             **purpose,
         )

@@ -56,8 +56,9 @@ class Handshake(
 
     `epochs` and `generation` are those of the sender's folder (see `raftimpl.node.storage.data_dir`), `client_urls`
     are its URLs for clients, `token` is a random number that identifies this connection. `member` describes the sender
-    to a receiver that does not know it. `unique_id` is that of the sender's cluster, if it knows it. With a
-    `challenge`, the sender has met the receiver before, and asks it to prove that: see `EpochProof`.
+    to a receiver that does not know it. `unique_id` is that of the sender's cluster. Without it, the sender
+    `awaits_id`, or an earlier version has founded its cluster. With a `challenge`, the sender has met the receiver
+    before, and asks it to prove that: see `EpochProof`.
     """
 
     version: int
@@ -76,6 +77,7 @@ class Handshake(
     member: Member | None = None
     generation: int = 0
     unique_id: int | None = None
+    awaits_id: bool = False
     challenge: bytes | None = None
 
     @property

@@ -163,6 +163,7 @@ class TcpTransport:
         self._dialer.removed = driver.on_removed
         self._dialer.fail = driver.fail
         self._dialer.applied_cluster_id = lambda: driver.replica.cluster_id
+        self._dialer.awaits_id = lambda: driver.replica.awaits_cluster_id
         self._acceptor.start()
 
     def set_roster(self, roster: Roster) -> None:
@@ -351,17 +352,25 @@ class TcpTransport:
         if handshake.token_to_confirm is not None:
             self._dialer.require_dialing(handshake.sender, handshake.token_to_confirm)
             return protocol.HandshakeAnswer()
-        if handshake.challenge is not None and not has_met:
-            raise protocol.PeerError(
-                f"{admission.sender_name(handshake, self.roster)} has seen {own.me.name} with another data folder, or"
-                " with a newer state of this one: they belong to different clusters, or one has lost votes or entries"
-            )
+        if not has_met:
+            self._require_possible_peer(handshake)
         if handshake.snapshot is not None and self._snapshot_receiver.is_loading:
             raise protocol.PeerError(f"{own.me.name} is still loading a snapshot")
         sender = with_certified_urls(self._expected_sender(handshake, has_met), certificate)
         if handshake.question is None:  # the answers to questions are not secret
             await self._admit(sender, handshake)
         return protocol.HandshakeAnswer()
+
+    def _require_possible_peer(self, handshake: protocol.Handshake) -> None:
+        """Raise PeerError unless a server that knows no epoch of this one may still be of the same cluster."""
+        own = self._dialer.own
+        if handshake.challenge is not None:
+            raise protocol.PeerError(
+                f"{admission.sender_name(handshake, self.roster)} has seen {own.me.name} with another data folder, or"
+                " with a newer state of this one: they belong to different clusters, or one has lost votes or entries"
+            )
+        if self._folder.epoch_of(handshake.sender) is None:  # otherwise, the sender's epochs will tell
+            admission.require_same_kind_of_id(handshake, own, self._dialer.awaits_id())
 
     def _seen_servers(self) -> frozenset[int]:
         return self._folder.seen_peers.union(self.driver.replica.sessions)
