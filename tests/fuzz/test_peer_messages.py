@@ -27,11 +27,12 @@ from raftimpl.core.types import (
     Snapshot,
     TimeoutNow,
 )
+from raftimpl.node.limits import Timing
 from raftimpl.node.records import Batch, Member
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import Members
 from raftimpl.node.transport.dialer import Dialer
-from raftimpl.node.transport.protocol import VERSION, ClockedMessage, Handshake, decode_message
+from raftimpl.node.transport.protocol import VERSION, ClockedMessage, EpochProof, Handshake, decode_message
 from raftimpl.node.transport.tcp import TcpTransport
 from raftimpl.store.machine import StoreMachine
 from raftimpl.store.requests import Put
@@ -82,6 +83,9 @@ class Storage:
     async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
         return True
 
+    def epoch_of(self, server: int) -> None:
+        return None
+
     def read_snapshot(self, name: bytes) -> Iterable[bytes]:
         return []
 
@@ -93,6 +97,7 @@ class Listener:
     has_capacity = is_leaderless = True
     new_machine = StoreMachine
     replica = new_replica()
+    timing = Timing(election_timeout=0)
 
     async def measure_read(self) -> float:
         return 0.1
@@ -152,6 +157,7 @@ def test_connections() -> None:
         ({"question": 7}, []),
         ({"question": 0, "measures_read": True}, []),
         ({"member": peer}, []),
+        ({"unique_id": 9, "challenge": EpochProof(1, 0).challenge}, []),
         ({"founder": peer}, []),
         ({"joins_at": peer.peer_urls}, []),
         ({"token_to_confirm": 7}, []),
@@ -170,7 +176,7 @@ def test_connections() -> None:
         reader.feed_data(received)
         reader.feed_eof()
         writer = asyncio.StreamWriter(Transport(), asyncio.StreamReaderProtocol(reader), reader, loop)
-        transport = TcpTransport(Trusting(own, Storage().publish_epochs, ()), Storage())
+        transport = TcpTransport(Trusting(own, Storage(), ()), Storage())
         transport.driver = Listener()
         transport.set_roster(roster_of(own))
         await transport.serve(reader, writer)

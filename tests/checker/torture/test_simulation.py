@@ -27,8 +27,8 @@ CAUGHT = {
     "tells-no-watches": (3, "watches"),
     "forgets-commit-index": (3, "restarts"),
     "lists-requested-roles": (3, "majorities"),
-    "refuses-unknown-members": (3, "majorities"),
-    "obeys-uncommitted-removal": (3, "liveness"),
+    "refuses-unknown-members": (3, "lost leaders"),
+    "obeys-uncommitted-removal": (3, "lost leaders"),
     "admits-empty-folders": (3, "empty folders"),
     "appends-stale-changes": (3, "members"),
     "compacts-during-transfer": (3, "catch-up"),
@@ -48,7 +48,7 @@ CAUGHT = {
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
-FIRST_SEEDS = {"obeys-uncommitted-removal": 72, "limits-restore-time": 38}
+FIRST_SEEDS = {"limits-restore-time": 38}
 """For bugs that few runs show: a seed that does, to save time."""
 
 
