@@ -30,7 +30,7 @@ CAUGHT = {
     "refuses-unknown-members": (3, "lost leaders"),
     "obeys-uncommitted-removal": (3, "lost leaders"),
     "admits-empty-folders": (3, "empty folders"),
-    "appends-stale-changes": (3, "members"),
+    "appends-stale-changes": (3, "liveness"),
     "compacts-during-transfer": (3, "catch-up"),
     "limits-restore-time": (3, "catch-up"),
     "resends-abandoned-writes": (3, "abandoned writes"),
@@ -48,7 +48,7 @@ CAUGHT = {
 RUNS = 60
 """How many runs a mutant is given; most need one or two, but which ones may change with everything that servers do."""
 
-FIRST_SEEDS = {"limits-restore-time": 38}
+FIRST_SEEDS = {"appends-stale-changes": 35, "limits-restore-time": 38}
 """For bugs that few runs show: a seed that does, to save time."""
 
 
