@@ -16,7 +16,7 @@ from raftimpl.node.transport import protocol
 from raftimpl.node.transport.tcp import Acceptor
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from raftproof.torture.simulated.network import NetworkedProcess, VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import moved, options_for
+from raftproof.torture.simulated.server import founder_options, moved, options_for
 from tests.impl.server.machines import Machines, on_machines, until
 
 
@@ -92,6 +92,26 @@ async def test_a_foreign_server_without_an_id_does_not_take_the_place_of_an_unme
     await asyncio.sleep(0.1)
     cluster[2].start()
     await until(lambda: cluster.node(3).transport.is_connected(2))
+
+
+def test_a_power_failure_does_not_take_the_id_from_a_server(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Without it, the server would look like a late first member to other clusters with the same names."""
+    monkeypatch.setattr("raftproof.torture.simulated.file_system.surviving", lambda changes, random: [])
+
+    @on_machines
+    async def scenario(cluster: Machines) -> None:
+        for number, options in enumerate(founder_options(3)):
+            cluster.start(number, options)
+        await cluster.put(0)
+        known = cluster[0].latest.backend.cluster_id
+        cluster[0].lose_power()
+        cluster.kill(1, 2)
+        await asyncio.sleep(1)
+        cluster[0].start()
+        await asyncio.sleep(1)
+        assert cluster.node(0).replica.cluster_id == known
+
+    scenario()
 
 
 @on_machines

@@ -347,6 +347,9 @@ class Driver:
             self._update_roster(self.roster.configuration)
         if self.state.commit_index != before.commit_index:
             self.disk.record_commit(self.state.commit_index)  # before any client sees these entries
+            if self.replica.awaits_cluster_id:
+                # A server that forgets the id looks like a late first member to other clusters with the same names.
+                await self.disk.sync_commit_now()
         self._execute_outputs()
         if has_new_leader:
             if self.state.leader_id not in (None, before.leader_id):

@@ -44,6 +44,9 @@ class Disk(Protocol):
     def sync_commit(self) -> None:
         """Begin to make the recorded commit index survive a power failure, too."""
 
+    async def sync_commit_now(self) -> None:
+        """Return when the recorded commit index survives a power failure. Raises DiskError."""
+
     async def save_snapshot(self, index: int, chunks: Iterator[bytes]) -> bytes:
         """Store the state machine after the entry at `index`, durably; return the snapshot's name. Raises DiskError.
 

@@ -2,7 +2,8 @@
 
 Raft does not need it, so no write waits for its fsync. It is written before entries are applied, which is enough for a
 crash of the process. It is fsynced once a heartbeat interval and at a clean stop. So a power failure sets it back by
-about 100 ms, as it does etcd's database. The entries are still in the log.
+about 100 ms, as it does etcd's database. The entries are still in the log. Only the commit of the cluster's id waits
+for an fsync.
 """
 
 import zlib

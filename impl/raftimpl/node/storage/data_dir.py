@@ -276,6 +276,9 @@ class DataDir:
         if self._committed.is_dirty and (self._commit_sync is None or self._commit_sync.done()):
             self._commit_sync = self._storing.submit(self._run_guarded, self._committed.sync)
 
+    async def sync_commit_now(self) -> None:
+        await self._run(self._syncing, self._committed.sync)
+
     def begin_generation(self, members: Members) -> None:
         """Record the next generation of this server, and forget its peers, whose numbers may be used again."""
         write_identity(self._files, self.path, members)

@@ -66,6 +66,9 @@ class VirtualDisk:
     def sync_commit(self) -> None:
         pass
 
+    async def sync_commit_now(self) -> None:
+        pass
+
     async def _wait_for_disk(self) -> None:
         """Wait for the duration of a write. Raises DiskError if the disk is full or the server has crashed."""
         crashed = self._crashed
