@@ -346,10 +346,7 @@ class Driver:
         if (before.log.changes, before.log.snapshot) != (self.state.log.changes, self.state.log.snapshot):
             self._update_roster(self.roster.configuration)
         if self.state.commit_index != before.commit_index:
-            self.disk.record_commit(self.state.commit_index)  # before any client sees these entries
-            if self.replica.awaits_cluster_id:
-                # A server that forgets the id looks like a late first member to other clusters with the same names.
-                await self.disk.sync_commit_now()
+            await self._record_commit()  # before any client sees these entries
         self._execute_outputs()
         if has_new_leader:
             if self.state.leader_id not in (None, before.leader_id):
@@ -359,6 +356,12 @@ class Driver:
             self.enqueue(compaction)
         if not self._inbox:
             self._loaded_replicas.clear()
+
+    async def _record_commit(self) -> None:
+        self.disk.record_commit(self.state.commit_index)
+        if self.replica.awaits_cluster_id:
+            # A server that forgets the id looks like a late first member to other clusters with the same names.
+            await self.disk.sync_commit_now()
 
     def _on_new_leader(self) -> None:
         self._repeats_batches = True
