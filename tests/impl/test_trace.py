@@ -70,7 +70,7 @@ def test_a_refusal_tells_no_index() -> None:
     assert taken.sends == (steps.AppendEntriesResponse(sender="b", to="a", term=1, success=False),)
 
 
-def test_a_leader_tells_what_matches() -> None:
+def test_a_leader_records_its_match_indexes() -> None:
     taken = record(leader(), ClientRequest(b"w"))
     assert taken.state == steps.TraceState(1, "a", "leader", 0, 2, match={"b": 0, "c": 0})
     assert taken.log == steps.LogChange(1, (steps.TracedEntry(1, "w"),))
@@ -83,7 +83,7 @@ def test_a_read_is_something_else() -> None:
     }  # fmt: skip
 
 
-def test_a_restart_tells_what_is_lost() -> None:
+def test_a_restart_records_the_lost_entries() -> None:
     lost = start_record(NAMES, ServerState(2, current_term=4, log=Log((Entry(1),))), Log((Entry(1), Entry(4))))
     assert lost == {
         "server": "c",

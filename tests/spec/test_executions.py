@@ -152,7 +152,7 @@ def name_of(mutant: Mutant) -> str:
     return mutant.name
 
 
-def test_mutants_have_names_of_their_own_and_say_what_they_break() -> None:
+def test_mutants_have_unique_names_and_name_the_broken_invariants() -> None:
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS)
     invariants = {proposition.name for proposition in RAFT.invariants}
     for mutant in MUTANTS:
@@ -208,7 +208,7 @@ def test_figure_8() -> None:
     assert refused.value.step.action == "AdvanceCommitIndex"
 
 
-def test_errors_say_what_was_refused() -> None:
+def test_errors_name_the_action_and_its_false_guard() -> None:
     evaluator = in_universe(RAFT, Script(figure_8))
     run = Cluster(evaluator, evaluator.initial())
     with pytest.raises(
@@ -231,7 +231,7 @@ def test_every_action_happens() -> None:
     assert broken(run, PROPOSITIONS) == []
 
 
-def test_a_restart_may_keep_what_was_committed() -> None:
+def test_a_restart_may_keep_part_of_the_commit_index() -> None:
     """The proof is also about servers that come back from a snapshot: they know entries as committed."""
     run = next(run for run in usual_operation(RAFT) if run.steps[-1].action == "Restart")
     server = run.steps[-1].arguments["n"]
@@ -281,9 +281,7 @@ WALKER = walker(RAFT, servers=3, guided=0.95)
 
 @given(seed=st.integers(0, 10**6), length=st.integers(0, 60), data=st.data())
 @settings(max_examples=cases(20, part=2), derandomize=True)
-def test_whatever_happens_after_a_random_execution_keeps_the_invariants(
-    seed: int, length: int, data: st.DataObject
-) -> None:
+def test_any_step_after_a_random_execution_keeps_the_invariants(seed: int, length: int, data: st.DataObject) -> None:
     run = SpecExecution(WALKER.evaluator, WALKER.evaluator.initial())
     for walked in WALKER.walk(Random(seed), length):
         run = walked

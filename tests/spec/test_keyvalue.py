@@ -41,6 +41,6 @@ def test_equal_documents_have_equal_texts() -> None:
 
 
 @pytest.mark.parametrize("value", [float("nan"), {1, 2}, object(), {1: 2}, [{"a": {2: 3}}], b"x", "\ud800"])
-def test_what_json_cannot_say_is_no_document(value: Any) -> None:
+def test_a_document_must_be_json(value: Any) -> None:
     with pytest.raises(ValueError, match="not a JSON document"):
         document(value)

@@ -80,7 +80,7 @@ def ghosts_that_matter(action: Action) -> set[str]:
 
 
 @pytest.mark.parametrize("action", RAFT.actions, ids=lambda action: action.name)
-def test_nothing_depends_on_what_only_the_proof_remembers(action: Action) -> None:
+def test_no_action_depends_on_a_history_variable(action: Action) -> None:
     assert ghosts_that_matter(action) == set()
 
 
@@ -294,7 +294,7 @@ def test_mutants_change_the_action_that_they_name_and_no_other() -> None:
         assert changed == ([] if mutant.configurations else [mutant.action]), mutant.name
 
 
-def test_what_is_not_there_cannot_be_changed() -> None:
+def test_changing_an_unknown_name_raises_specification_error() -> None:
     with pytest.raises(SpecificationError, match="Timeout has no guard 'it leads'; it has: it does not lead"):
         without_guard(TIMEOUT, "it leads")
     with pytest.raises(SpecificationError, match="Timeout has no guard 'it leads'; it has: none"):

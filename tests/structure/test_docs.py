@@ -24,7 +24,7 @@ THEOREMS |= CODE_THEOREMS.keys()
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row[0].strip()[:60])
-def test_every_claim_points_to_what_exists(row: list[str]) -> None:
+def test_every_reference_of_a_claim_exists(row: list[str]) -> None:
     _, implemented, checked, proved, tested = (cell.strip() for cell in row)
     for dotted in re.findall(r"`([\w.]+)`", implemented):
         assert resolves(dotted), dotted

@@ -19,7 +19,7 @@ FUNCTIONS = [name for name in raftproof.__all__ if inspect.isfunction(getattr(ra
 
 
 @pytest.mark.parametrize("module", WITH_EXAMPLES)
-def test_examples_print_what_is_shown(module: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_examples_print_the_shown_output(module: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
     results = doctest.testmod(importlib.import_module(module), optionflags=doctest.ELLIPSIS)
     assert results.failed == 0

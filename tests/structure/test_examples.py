@@ -52,7 +52,7 @@ def examples(path: Path) -> list[re.Match[str]]:
     but=["[README]", "[check]", "[run]", "[job-queue]", "[judge]", "[protocols]", "[placement]", "[stories]"]
 )
 @pytest.mark.parametrize("path", [path for path in DOCUMENTS if examples(path)], ids=lambda path: path.stem)
-def test_examples_print_what_is_shown(
+def test_examples_print_the_shown_output(
     path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     for folder in ("tests", "examples"):

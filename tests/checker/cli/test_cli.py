@@ -36,7 +36,7 @@ def test_version(capsys: pytest.CaptureFixture[str]) -> None:
 @pytest.mark.parametrize(
     "command", [[], ["check"], ["simulate"], ["mutants"], ["fault-tolerance"], ["prove"], ["replay"], ["spec"]]
 )
-def test_help_tells_what_a_command_does(command: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_help_describes_each_command(command: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run([*command, "--help"], capsys)
     assert (code, err) == (0, "")
     assert "Usage: raftproof" in out
@@ -72,7 +72,7 @@ def test_a_module_has_the_name_of_its_file(tmp_path: Path, capsys: pytest.Captur
     )
 
 
-def test_spec_says_what_cannot_be_written(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_spec_reports_an_unwritable_output(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     code, _, err = run(["spec", "--output", str(tmp_path)], capsys)
     assert code == 2
     assert err.startswith("raftproof: cannot write")
@@ -404,7 +404,7 @@ def test_mutants_fails_when_another_action_is_refused(
 
 
 @pytest.mark.thorough
-def test_mutants_says_what_the_specification_does_not_see(capsys: pytest.CaptureFixture[str]) -> None:
+def test_mutants_names_the_bugs_that_the_specification_cannot_see(capsys: pytest.CaptureFixture[str]) -> None:
     code, out, _ = run(["mutants", "count-old-refusals"], capsys)
     assert code == 0
     assert "Not seen by the specification: count-old-refusals: next_index is not in the specification" in out
@@ -580,7 +580,9 @@ def test_a_full_disk_is_one_line() -> None:
     assert done.stderr.startswith("raftproof: cannot write the output: No space left on device\n")
 
 
-def test_what_cannot_be_opened_is_named(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_file_that_cannot_be_opened_is_named(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
     monkeypatch.setattr("raftproof.cli.commands.check.raft_system", lambda *_, **__: Path("/nowhere/x").read_text())
     assert run(SMALL, capsys) == (2, "", "raftproof: /nowhere/x: No such file or directory\n")
 
@@ -607,7 +609,7 @@ def test_every_number_is_the_bound_of_its_name(command: list[str], capsys: pytes
     assert {name: bounds[name] for name in NUMBERS} == NUMBERS
 
 
-def test_the_bounds_name_what_there_is_besides(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_report_names_the_optional_bounds(capsys: pytest.CaptureFixture[str]) -> None:
     more = ["--compactions", "1", "--transfers", "2", "--quorum-timeouts", "1"]
     _, out, _ = run([*SMALL, *more, "--servers", "1"], capsys)
     assert "0 heartbeats, 1 compaction, 2 leadership transfers, 1 quorum timeout, at most" in " ".join(out.split())

@@ -115,7 +115,9 @@ def test_your_own_rule(options: list[str], expected: int, says: list[str], capsy
     assert document(["quorum", *options], capsys)[0] == expected
 
 
-def test_what_z3_does_not_know(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_unknown_from_z3_exits_as_inconclusive(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
     monkeypatch.setattr(queries, "RESOURCES_PER_QUERY", 20_000)
     code, out, _ = run(["quorum", "--rule", "n // 2 + 1 - (n*n*n + 2*n) % 3"], capsys)
     assert code == 3

@@ -51,7 +51,7 @@ def test_a_mistyped_command_is_one_line() -> None:
     assert done.stderr.count("\n") == 1
 
 
-def test_what_needs_the_extra_says_how_to_install_it() -> None:
+def test_commands_that_need_the_extra_say_how_to_install_it() -> None:
     done = run("torture", "torture --simulated", "serve", "cluster", "snapshot status backup.db", "data inspect a")
     assert done.returncode == 2
     errors = done.stderr.splitlines()

@@ -223,7 +223,7 @@ def test_a_scenario_limits_and_remembers() -> None:
         ({"system": System([Counter(1)], Network.UNORDERED)}, "covering mode needs.*unordered"),
     ],
 )
-def test_what_cannot_be_answered_is_refused(arguments: dict[str, Any], message: str) -> None:
+def test_an_invalid_check_raises_usage_error(arguments: dict[str, Any], message: str) -> None:
     with pytest.raises(UsageError, match=message):
         check(**{"system": counters(), "properties": [], "mode": "covering", **arguments})
 

@@ -48,7 +48,7 @@ def test_covering_agrees_with_reference(
 
 @settings(max_examples=cases(400, part=20))
 @given(tables.systems(), st.booleans(), guesses)
-def test_covering_meets_exactly_what_can_be_met(system: System, symmetry: bool, first_guess: int) -> None:
+def test_subsumption_visits_exactly_the_reachable_states(system: System, symmetry: bool, first_guess: int) -> None:
     reference = ReferenceSearch(system, [], SearchOptions(Limits(max_states=LIMIT)))
     reference.run()
     if reference.limit is not None:

@@ -361,7 +361,7 @@ def test_dot_is_read_by_another_program() -> None:
     assert '\\"' in dot(graph, NastyLabels())
 
 
-def test_dot_colours_what_violates_and_marks_the_start() -> None:
+def test_dot_colours_violating_states_and_marks_the_start() -> None:
     graph = nasty_graph()
     nodes = [node for node in drawn(graph, NastyLabels()).get_nodes() if node.get_name().isdigit()]
     violating = {number for number, names in graph.nodes(data="violates") if names}
@@ -414,7 +414,7 @@ def test_attributes_in_words() -> None:
     ]
 
 
-def test_what_violates_and_the_ghost_are_attributes() -> None:
+def test_violations_and_the_ghost_are_attributes() -> None:
     bounds = Bounds(servers=2, terms=1)
     properties = [always("a", lambda s: False), always("b", lambda states, ghost: False, over="cluster")]
     first = labelled_graph(state_graph(raft_system(bounds), properties), RaftLabels()).nodes[0]

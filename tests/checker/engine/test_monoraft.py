@@ -15,7 +15,7 @@ from tests.support.models.monoraft import monoraft
     ("restarts", "generated", "distinct", "depth"),
     [(False, 90_871, 33_422, 26), (True, 239_098, 65_610, 27)],
 )
-def test_reference_mode_counts_what_tlc_counts(restarts: bool, generated: int, distinct: int, depth: int) -> None:
+def test_reference_mode_has_the_counts_of_tlc(restarts: bool, generated: int, distinct: int, depth: int) -> None:
     result = check(monoraft(restarts=restarts), [], mode="reference")
     assert result.verdict == "holds"
     assert (result.transitions + 1, result.states, result.depth + 1) == (generated, distinct, depth)

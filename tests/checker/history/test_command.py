@@ -76,9 +76,7 @@ def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFix
         ([GOOD + "x", "--format", "jepsen"], "cannot be read: No such file"),
     ],
 )
-def test_what_is_wrong_is_said_in_one_line(
-    arguments: list[str], words: str, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_errors_are_one_line(arguments: list[str], words: str, capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(arguments, capsys)
     assert (code, out) == (2, "")
     assert words in err

@@ -58,7 +58,7 @@ def test_the_table_has_every_file() -> None:
     assert {path.name for path in HISTORIES.iterdir()} == {row[0] for row in TABLE}
 
 
-def test_an_accept_says_what_it_rests_on() -> None:
+def test_an_accept_names_its_model_and_assumptions() -> None:
     judgement = judge("independent-keys.edn")
     assert judgement.checked == 4
     assert "register" in judgement.against

@@ -91,7 +91,7 @@ def test_a_value_that_explains_nothing_is_not_named() -> None:
     assert reason([*reads((None, 0)), *write(None, 1), *reads((None, 0))]) == ""
 
 
-def test_what_a_compare_and_set_expected_was_there() -> None:
+def test_a_successful_compare_and_set_reveals_the_initial_value() -> None:
     events = [ClientEvent("invoke", 1, "cas", value=(4, 5)), ClientEvent("ok", 1, "cas", value=(4, 5), result=True)]
     assert "--initial 4" in reason(events)
     assert judge_history(events, model="register", initial=4).is_accepted
@@ -112,7 +112,7 @@ def test_keys_that_began_with_different_values() -> None:
     assert judge_history([*write("x", 0), *write("y", 1), *events], model="register").is_accepted
 
 
-def test_a_deleted_key_holds_nothing_whatever_it_began_with() -> None:
+def test_a_deleted_key_is_empty_despite_an_initial_value() -> None:
     events = [ClientEvent("invoke", 1, "delete"), ClientEvent("ok", 1, "delete"), ClientEvent("invoke", 1, "get")]
     for result, answer in ((None, "accept"), (0, "reject")):
         judged = judge_history([*events, ClientEvent("ok", 1, "get", result=result)], model=KeyValue(), initial=0)

@@ -20,7 +20,7 @@ NAMES = sorted(WORLDS)
 @pytest.mark.parametrize("name", NAMES)
 @settings(max_examples=cases(100, part=4))
 @given(SEEDS, st.integers(1, 60), st.integers(1, 6), st.booleans())
-def test_what_a_correct_store_shows_is_accepted(
+def test_histories_of_a_correct_store_are_accepted(
     name: str, seed: int, operations: int, processes: int, crashes: bool
 ) -> None:
     world = WORLDS[name]

@@ -50,7 +50,7 @@ def test_reads_under_way_together_are_not_ordered(count: int) -> None:
     assert result.configurations <= count + 2
 
 
-def test_what_is_kept_does_not_grow_with_the_length_of_the_history() -> None:
+def test_a_sequential_history_needs_one_configuration_per_operation() -> None:
     events = [event for number in range(3000) for event in invoked(number % 3, "write", number)]
     result = found([*events, *invoked(9, "read", result=2999)])
     assert result.linearizable is True

@@ -250,7 +250,7 @@ def test_the_order_of_the_search_changes_no_answer(monkeypatch: pytest.MonkeyPat
         assert (continuations.search(situation) is not None) == (FAILED not in situation)
 
 
-def test_what_follows_a_hopeless_state_is_hopeless() -> None:
+def test_successors_of_a_hopeless_state_are_hopeless() -> None:
     """So a search that meets such a state need not go on there."""
     for variant in (Raft, AllElect):
         continuations = Continuations(SMALL[2], variant, lambda: None)

@@ -106,7 +106,7 @@ TORN: dict[str, tuple[ServerState, int, Any]] = {
 
 
 @pytest.mark.parametrize("name", TORN)
-def test_a_torn_step_is_what_somebody_may_have_noticed_and_a_restart(name: str) -> None:
+def test_a_torn_step_refines_its_visible_prefix_and_a_restart(name: str) -> None:
     server, outputs, given_ = TORN[name]
     if server.role is LEADER:
         server = replace(server, next_index=(0, 1, 1), flow=(core.Flow.PROBE,) * 3, acked_round=(0, 0, 0))
@@ -138,7 +138,7 @@ LOST: dict[str, tuple[ServerState, int, Any, str]] = {
 
 
 @pytest.mark.parametrize("name", LOST)
-def test_what_left_before_it_was_on_disk_is_refused(name: str) -> None:
+def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> None:
     server, outputs, given_, expected = LOST[name]
     if server.role is LEADER:
         server = replace(server, next_index=(0, 1, 1), flow=(core.Flow.PROBE,) * 3, acked_round=(0, 0, 0))

@@ -131,7 +131,7 @@ def test_budgets_grow_with_the_steps_and_make_bounds() -> None:
     assert set(budgets(1)) == set(SHARES)
 
 
-def test_the_reports_tell_what_was_not_met(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_reports_name_unreached_situations(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["simulate", "--seed", "1", "--steps", "3", "--walks", "2"]) == 0
     out = capsys.readouterr().out
     assert out.startswith("NOT VIOLATED: no violation found in 2 walks; a simulation proves nothing.\n")

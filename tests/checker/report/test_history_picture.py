@@ -132,7 +132,7 @@ def test_a_contradiction_that_is_too_large_says_so() -> None:
     assert f"only the last {MAX_MARKED} of 201 contradicting operations are drawn" in svg
 
 
-def test_a_large_history_is_cut_to_what_can_be_read() -> None:
+def test_a_large_history_is_cut_to_a_readable_size() -> None:
     events = []
     for number in range(400):
         events += [ClientEvent("invoke", 1, "write", value=number), ClientEvent("ok", 1, "write", value=number)]

@@ -99,7 +99,7 @@ def test_an_acknowledged_write_on_too_few_disks_is_named() -> None:
     )
 
 
-def test_a_cluster_without_progress_shows_what_was_tried() -> None:
+def test_a_liveness_violation_shows_the_attempts() -> None:
     mutant = MUTANTS["stickiness-blocks-transfer"]
     stuck = progress_property(mutant.bounds, mutant.variant)
     text = unwrapped(describe(check(raft_system(mutant.bounds, mutant.variant), [stuck], mode="reference")))

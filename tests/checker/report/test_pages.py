@@ -96,7 +96,7 @@ def test_a_condition_about_steps_is_true_where_it_was_found() -> None:
     assert "already" in goals.find(explorer, goals.find(explorer, "", condition).address, condition).text
 
 
-def test_a_search_says_what_its_limits_leave_open(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_search_reports_the_effect_of_its_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     explorer = RaftExplorer(Bounds(servers=2, terms=1))
     monkeypatch.setattr(goals, "QUICK_STATES", 1)
     assert "a shortest way" in goals.find(explorer, "", "s0 commits entry 1").text

@@ -67,7 +67,7 @@ def through_a_proxy(talk: Callable[[Proxy, asyncio.StreamReader, asyncio.StreamW
     asyncio.run(main())
 
 
-def test_a_proxy_hands_on_what_both_sides_say() -> None:
+def test_a_proxy_forwards_in_both_directions() -> None:
     async def talk(_: Proxy, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"hello")
         assert await reader.readexactly(5) == b"hello"

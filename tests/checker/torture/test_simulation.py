@@ -127,7 +127,7 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
 
 
 @pytest.mark.thorough
-def test_what_the_command_finds_can_be_done_again(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_violation_found_by_the_command_is_reproducible(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     options = ["torture", "--simulated", "--seed", "1", "--mutant", "forgets-vote", "--keep", str(tmp_path)]
     assert main(options) == 1
     shown = capsys.readouterr().out

@@ -40,7 +40,7 @@ def test_all_of_it_is_right() -> None:
     ],
     ids=["nothing", "late", "lost", "twice", "twice at the end", "another order", "a put for a deletion"],
 )
-def test_what_differs_is_told(received: list[KeyChange], number: int) -> None:
+def test_the_first_wrong_event_of_a_watch_is_reported(received: list[KeyChange], number: int) -> None:
     [finding] = watch_differences("s0", received, SEEN)
     assert finding.check == "watches"
     assert finding.text.startswith(f"event {number} of a watch of s0 is ")

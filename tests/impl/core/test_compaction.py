@@ -255,7 +255,7 @@ BEHIND: Schedule = [*LED, ("write", 0, 1), ("write", 0, 2), ("settle", 2, 0), ("
 
 @settings(max_examples=cases(300, part=3))
 @given(st.sampled_from([LED, BEHIND]), st.lists(ACTIONS, min_size=10, max_size=50))
-def test_a_cluster_that_compacts_does_what_one_does_that_does_not(begun: Schedule, actions: Schedule) -> None:
+def test_compaction_does_not_change_the_behaviour_of_a_cluster(begun: Schedule, actions: Schedule) -> None:
     twins = Twins()
     for action in [*begun, *actions]:
         act(twins, *action)
@@ -275,7 +275,7 @@ def test_a_snapshot_is_sent_in_such_a_schedule() -> None:
     assert {state.commit_index for state in twins.compacting} == {5}
 
 
-def test_what_a_log_no_longer_has_is_not_made_up() -> None:
+def test_an_index_outside_the_log_raises_index_error() -> None:
     log = s.compacted((m.Entry(1), m.Entry(2), m.Entry(2)), 2)
     for ask in (log.entry_at, log.term_at):
         for index in (1, 4):

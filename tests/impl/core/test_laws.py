@@ -82,7 +82,7 @@ def test_a_step_is_a_function_of_its_arguments(given_: tuple[ServerState, Any]) 
 
 
 @given(s.servers_and_inputs())
-def test_what_is_durable_is_persisted_first_and_the_disk_then_has_it(given_: tuple[ServerState, Any]) -> None:
+def test_durable_state_is_persisted_first_and_completely(given_: tuple[ServerState, Any]) -> None:
     state, input = given_
     taken = s.CLUSTER.step(state, input)
     disk = durable(state)
@@ -138,7 +138,7 @@ def test_of_two_logs_at_least_one_is_up_to_date_for_the_other(a: Log, b: Log) ->
 
 
 @given(s.entries(), s.entries(), st.integers(1, 6))
-def test_every_refusal_backs_up_and_never_below_what_the_logs_share(
+def test_every_refusal_backs_up_but_never_below_the_common_prefix(
     leader: Entries, follower: Entries, next_: int
 ) -> None:
     """Backing up ends at the first entry where the logs differ, at the latest."""
@@ -193,7 +193,7 @@ def test_two_leaders_in_one_term_stop_the_server() -> None:
         s.CLUSTER.step(lone, Receive(1, m.AppendEntries(1, 0, 0)))
 
 
-def test_an_acknowledgement_of_what_was_never_sent_stops_the_server() -> None:
+def test_an_acknowledgement_of_unsent_entries_stops_the_server() -> None:
     with pytest.raises(InvariantViolationError, match="server 1 acknowledges index 2, but the log of server 0"):
         s.CLUSTER.step(LEADER, Receive(1, m.AppendEntriesResponse(1, True, 2)))
 

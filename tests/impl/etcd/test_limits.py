@@ -211,7 +211,7 @@ NOT_SUPPORTED = [
 
 
 @pytest.mark.parametrize(("name", "request_", "text"), NOT_SUPPORTED, ids=lambda value: str(value)[:30])
-def test_what_is_not_supported(name: str, request_: Any, text: str) -> None:
+def test_unsupported_calls_return_unimplemented(name: str, request_: Any, text: str) -> None:
     async def scenario(one: Served) -> None:
         assert await refusal(one.call(name, request_)) == (Code.UNIMPLEMENTED, text)
 

@@ -22,7 +22,7 @@ from tests.impl.etcd.api_server import Served, refusal, run
 from tests.impl.etcd.wire.test_client_port import talk
 
 
-def test_the_version_is_etcds_and_says_what_it_is() -> None:
+def test_the_version_page_names_etcd_and_raftproof() -> None:
     async def scenario(one: Served) -> None:
         status, body = await one.http("GET", "/version?pretty")
         versions = json.loads(body)
@@ -43,7 +43,7 @@ def test_health(trouble: str) -> None:
     run(scenario)
 
 
-def test_metrics_are_what_prometheus_reads() -> None:
+def test_prometheus_can_parse_the_metrics() -> None:
     async def scenario(one: Served) -> None:
         await one.put(b"a")
         await one.http("POST", "/v3/kv/put", '{"key":"YQ=="}')
@@ -121,7 +121,7 @@ NOT_SUPPORTED = [
 
 
 @pytest.mark.parametrize(("path", "what"), NOT_SUPPORTED)
-def test_what_is_not_supported(path: str, what: str) -> None:
+def test_unsupported_calls_return_unimplemented(path: str, what: str) -> None:
     async def scenario(one: Served) -> None:
         status, body = await one.http("POST", f"/v3/{path}", "{}")
         text = f"raftproof: not supported: {what}"

@@ -208,7 +208,7 @@ class Plain:
 
 @given(formula=formulas, state=states(), after=states())
 @settings(max_examples=cases(200, part=4), derandomize=True)
-def test_formulas_mean_what_their_definitions_say(formula: Expression, state: State, after: State) -> None:
+def test_formulas_evaluate_as_defined(formula: Expression, state: State, after: State) -> None:
     found = Evaluator(SPECIFICATION, UNIVERSE).value(formula, state, after, **OUTER)
     assert isinstance(found, bool)
     assert found == Plain(state, after).value(formula, OUTER)
@@ -222,7 +222,7 @@ def test_formulas_mean_what_their_definitions_say(formula: Expression, state: St
     after=states(),
 )
 @settings(max_examples=cases(200, part=4), derandomize=True)
-def test_premises_leave_out_only_what_they_exclude(
+def test_premises_prune_only_excluded_bindings(
     chosen: Sequence[Variable], premises: Sequence[Expression], proposition: Expression, state: State, after: State
 ) -> None:
     formula = for_all(chosen, implies(all_of(*premises), proposition))
@@ -290,7 +290,7 @@ UPDATES = {
 @pytest.mark.parametrize("name", UPDATES)
 @given(state=states(), server=st.sampled_from(range(2)), value=st.sampled_from(range(3)))
 @settings(max_examples=cases(40, part=2), derandomize=True)
-def test_assignments_mean_what_the_language_says(name: str, state: State, server: int, value: int) -> None:
+def test_assignments_evaluate_as_defined(name: str, state: State, server: int, value: int) -> None:
     action = Action("Change", "", "", (x, a), {}, (UPDATES[name],))
     arguments = {"x": server, "a": value}
     after = EVALUATOR.after(action, state, arguments)

@@ -69,7 +69,7 @@ ILL_FORMED: list[tuple[Callable[[], object], str]] = [
 
 
 @pytest.mark.parametrize(("build", "text"), ILL_FORMED, ids=[text for _, text in ILL_FORMED])
-def test_what_is_ill_formed_is_refused(build: Callable[[], object], text: str) -> None:
+def test_an_ill_formed_expression_raises_specification_error(build: Callable[[], object], text: str) -> None:
     with pytest.raises(SpecificationError) as refused:
         build()
     assert str(refused.value) == text

@@ -136,7 +136,7 @@ ILL_FORMED: Mapping[str, tuple[Specification, str]] = {
 
 
 @pytest.mark.parametrize("name", ILL_FORMED)
-def test_what_is_not_well_formed_is_refused(name: str) -> None:
+def test_an_ill_formed_specification_is_refused(name: str) -> None:
     specification, says = ILL_FORMED[name]
     assert says in faults(specification)
     with pytest.raises(ModelError, match="invalid specification"):

@@ -85,7 +85,7 @@ def test_the_same_requests_have_the_same_answers(etcd_raft: Path) -> None:
         ('{"do": "crash", "server": "a"}', {"steps": []}),
     ],
 )
-def test_what_leads_to_no_step(etcd_raft: Path, request_text: str, answer: Answer) -> None:
+def test_a_request_without_a_step_gets_its_response(etcd_raft: Path, request_text: str, answer: Answer) -> None:
     lines = f'{{"do": "begin", "servers": ["a"], "seed": 1}}\n{request_text}\n'
     out = subprocess.run([etcd_raft, "lockstep"], input=lines, capture_output=True, text=True, check=True, timeout=60)
     assert json.loads(out.stdout.splitlines()[1]) == answer

@@ -48,7 +48,7 @@ def written(trace: bytes, folder: Path) -> Path:
 
 
 @pytest.mark.parametrize("name", sorted(path.name for path in STORED.glob("*.ndjson")))
-def test_the_stored_traces_are_what_the_program_records(etcd_raft: Path, name: str) -> None:
+def test_the_stored_traces_equal_a_new_recording(etcd_raft: Path, name: str) -> None:
     assert recorded(etcd_raft, *COMMANDS[name].split()) == (STORED / name).read_bytes()
 
 
@@ -112,7 +112,7 @@ def test_together_the_traces_show_everything(etcd_raft: Path) -> None:
 
 @pytest.mark.parametrize("features", FEATURES)
 @pytest.mark.parametrize("seed", SEEDS)
-def test_what_the_library_does_is_accepted(etcd_raft: Path, tmp_path: Path, features: str, seed: int) -> None:
+def test_traces_of_the_library_are_accepted(etcd_raft: Path, tmp_path: Path, features: str, seed: int) -> None:
     trace = recording(etcd_raft, seed, FEATURES[features], "-servers", str(3 + 2 * (seed % 2)))
     judgement = judge_trace(written(trace, tmp_path), format="etcd")
     assert judgement.is_accepted, str(judgement)
@@ -143,7 +143,7 @@ def test_every_fault_is_found(etcd_raft: Path, tmp_path: Path, fault: str) -> No
     ("arguments", "complaint"),
     [(["record", "-fault", "x"], "unknown fault x"), (["record", "-with", "x"], "unknown feature x"), ([], "usage")],
 )
-def test_what_it_does_not_know_it_refuses(etcd_raft: Path, arguments: list[str], complaint: str) -> None:
+def test_unknown_arguments_are_refused(etcd_raft: Path, arguments: list[str], complaint: str) -> None:
     result = subprocess.run([etcd_raft, *arguments], capture_output=True, text=True, check=False, timeout=60)
     assert result.returncode == 2
     assert complaint in result.stderr

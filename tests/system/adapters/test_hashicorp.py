@@ -26,7 +26,7 @@ def recording(program: Path, folder: Path, *arguments: str) -> Path:
 
 
 @pytest.mark.parametrize("arguments", [("-loss", "0.02"), ("-loss", "0.2"), ("-servers", "5"), ("-servers", "1")])
-def test_what_the_library_does_is_accepted(hashicorp_raft: Path, tmp_path: Path, arguments: tuple[str, ...]) -> None:
+def test_traces_of_the_library_are_accepted(hashicorp_raft: Path, tmp_path: Path, arguments: tuple[str, ...]) -> None:
     """On a busy machine a leader may step down before its first entry is told: such a recording says too little."""
     judgement = None
     for _ in range(RECORDINGS):

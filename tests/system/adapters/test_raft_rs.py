@@ -66,7 +66,7 @@ def test_a_restart_restores_the_disk() -> None:
         assert cluster.rejection is None
 
 
-def test_a_refused_candidate_learns_what_is_committed() -> None:
+def test_a_refused_candidate_learns_the_commit_index() -> None:
     """A vote that is refused tells the commit index: nowhere else in Raft does a candidate learn it."""
     with scripted(adapter("raft_rs"), strict=True) as cluster:
         cluster.elect("1", "12")

@@ -116,7 +116,7 @@ def test_watching() -> None:
     ],
     ids=lambda value: str(value[0]) if isinstance(value, list) else "",
 )
-def test_what_is_made_of_these(command: list[str], expected: Callable[[str], object], tmp_path: object) -> None:
+def test_compound_commands_work(command: list[str], expected: Callable[[str], object], tmp_path: object) -> None:
     async def scenario(one: Served) -> None:
         path = f"{tmp_path}/saved"
         words = [path if word == "PATH" else word for word in command]

@@ -99,7 +99,7 @@ def names() -> Names:
 
 
 @pytest.mark.parametrize(("line", "expected"), HIDDEN)
-def test_what_must_differ_is_hidden(line: str, expected: str, names: Names) -> None:
+def test_values_that_must_differ_are_masked(line: str, expected: str, names: Names) -> None:
     assert masked(line, names) == expected
 
 

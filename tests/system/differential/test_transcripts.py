@@ -23,13 +23,13 @@ def test_a_list_of_differences_is_written_as_it_was_read() -> None:
 
 
 @pytest.mark.parametrize("text", ["| an answer to nothing", "> a\nno sign", "< nobody reads this"])
-def test_what_is_no_transcript_is_refused(text: str) -> None:
+def test_an_invalid_transcript_raises_value_error(text: str) -> None:
     with pytest.raises(ValueError, match="is no line of a transcript"):
         transcripts.parsed(text)
 
 
 @pytest.mark.parametrize("text", ["> t: a command without a reason", "## why\n| no command", "## why\n\nnonsense"])
-def test_what_is_no_list_of_differences_is_refused(text: str) -> None:
+def test_an_invalid_list_of_differences_raises_value_error(text: str) -> None:
     with pytest.raises(ValueError, match="is no line of a list"):
         differences.parsed(text)
 
@@ -64,7 +64,7 @@ def test_bytes_are_written_in_base64(body: str, expected: str) -> None:
         ("ключ".encode(), ["| ключ"]),
     ],
 )
-def test_what_is_printed_becomes_lines(data: bytes, expected: list[str]) -> None:
+def test_output_is_split_into_lines(data: bytes, expected: list[str]) -> None:
     assert lines_of("|", data) == expected
 
 

@@ -82,6 +82,6 @@ def test_a_lying_adapter_is_found(fault: str) -> None:
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("name", HARMLESS)
-def test_what_is_harmless_is_accepted(name: str) -> None:
+def test_harmless_mutants_are_accepted(name: str) -> None:
     judgement = judge_adapter(ReferenceAdapter(MUTANTS[name].variant, name), LockstepPlan(seed=1))
     assert judgement.is_accepted, str(judgement)

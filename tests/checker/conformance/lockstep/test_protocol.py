@@ -289,7 +289,7 @@ def test_an_error_is_a_rejection() -> None:
     assert judgement.details["schedule"].startswith("1 requests")
 
 
-def test_what_is_not_supported_is_left_out_and_told() -> None:
+def test_unsupported_events_are_left_out_and_reported() -> None:
     def change(request: Mapping[str, Any], ask: Ask) -> Any:
         if request["do"] == "begin":
             return {**ask(request), "can": []}

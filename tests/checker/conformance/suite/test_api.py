@@ -60,7 +60,7 @@ def plain(request: Mapping[str, Any], ask: Ask) -> Any:
     return ask(request) | ({"can": []} if request["do"] == "begin" else {})
 
 
-def test_the_report_names_what_the_adapter_lacks() -> None:
+def test_the_report_names_missing_capabilities() -> None:
     judgement = judged(Changed(plain))
     assert judgement.is_accepted, str(judgement)
     assert judgement.details["left out, because the adapter lacks them"].startswith("change, learners, compact, read")

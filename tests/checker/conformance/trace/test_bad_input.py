@@ -79,7 +79,7 @@ def test_the_other_format(format: str, tmp_path: Path, capsys: pytest.CaptureFix
     assert told.endswith("use --format etcd\n" if other == "etcd" else "leave out --format etcd\n")
 
 
-def test_what_cannot_be_read(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unreadable_file_is_a_usage_error(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for file in (tmp_path, tmp_path / "missing"):
         assert main(["judge", "trace", str(file)]) == 2
         told = capsys.readouterr().err

@@ -185,7 +185,7 @@ REJECTED = {
 
 @pytest.mark.parametrize("mode", MODES)
 @pytest.mark.parametrize("what", REJECTED)
-def test_a_violated_property_is_rejected_whatever_is_allowed(what: str, mode: str, tmp_path: Path) -> None:
+def test_a_violated_property_is_rejected_even_if_all_guards_are_waived(what: str, mode: str, tmp_path: Path) -> None:
     steps, violated = REJECTED[what]
     judgement = judged(tmp_path, trace(steps, mode), allow=CONDITIONS)
     assert judgement.rejection is not None, str(judgement)

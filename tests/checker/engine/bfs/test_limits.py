@@ -49,7 +49,7 @@ def test_memory_that_tables_would_take_is_counted_before_they_grow(
     assert_cut_short(run(workers, max_memory=most), f"max_memory={most}")
 
 
-def test_what_can_be_afforded() -> None:
+def test_an_allocation_beyond_the_memory_limit_is_refused() -> None:
     Budget(Limits(), None).afford(2**60)
     budget = Budget(Limits(max_memory=peak_memory() + 2**30), None)
     budget.afford(2**20)

@@ -144,7 +144,7 @@ class Patience(NoticingScenario):
         return ghost + 1 if ghost < 2 else FORBID
 
 
-def test_what_the_scenario_notices_makes_a_difference() -> None:
+def test_a_step_that_changes_only_the_ghost_is_relevant() -> None:
     system = System([Shouter(), Shouter()], scenario=Patience())
     seen = sometimes("heard twice", lambda _, ghost: ghost == 2, over="cluster")
     reference = check(system, [seen], mode="reference")
@@ -242,7 +242,7 @@ def permute(value: Any, permutation: tuple[int, ...]) -> Any:
 
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
-def test_what_a_scenario_forbids_to_one_process_it_may_allow_to_another(first_guess: int) -> None:
+def test_an_input_forbidden_to_one_process_may_be_allowed_to_another(first_guess: int) -> None:
     """The sender is deaf for good; this must not be taken for a deaf receiver, of which the sender is a permutation."""
     system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=permute)
     assert_same_as_reference(system, first_guess=first_guess)
@@ -288,7 +288,7 @@ class ForgetfulReceiver(Receiver):
 
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
-def test_nobody_needs_to_be_prepared_for_what_never_happens(first_guess: int) -> None:
+def test_an_error_in_an_unreachable_delivery_is_no_violation(first_guess: int) -> None:
     """A delivery that is executed in advance, and perhaps never happens, may be an error in any respect."""
 
     def is_prepared(before: Any, given: Any, step: Step) -> bool:
@@ -433,7 +433,7 @@ def permute_friends(value: Any, permutation: tuple[int, ...]) -> Any:
 
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
-def test_what_makes_a_difference_depends_on_the_names_in_a_state(first_guess: int) -> None:
+def test_relevance_depends_on_the_names_in_a_state(first_guess: int) -> None:
     system = System([Confidant()] * 3, scenario=OneSpeaker(), permute=permute_friends)
     assert_same_as_reference(system, first_guess=first_guess)
 

@@ -74,7 +74,7 @@ def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int)
 
 @settings(max_examples=cases(200))
 @given(NETWORKS, SEEDS)
-def test_a_walk_meets_only_what_can_be_met(system: System, seed: int) -> None:
+def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
     reference = ReferenceSearch(system, [], SearchOptions(Limits(max_states=2_000)))
     reference.run()
     if reference.limit is not None:
@@ -88,7 +88,7 @@ def test_a_walk_meets_only_what_can_be_met(system: System, seed: int) -> None:
 @settings(max_examples=cases(200))
 @given(NETWORKS, tables.properties(), SEEDS)
 @example(ONLY_STARTS, [always_step("no step", lambda before, given, step: False)], 0)
-def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
+def test_the_counterexample_of_a_walk_is_valid_and_minimal(
     system: System, properties: list[Property], seed: int
 ) -> None:
     """It can be executed, it violates what it says, no event can be left out; and the reference finds one as well."""
@@ -111,7 +111,7 @@ def test_what_a_walk_finds_is_a_shortest_violation_of_its_kind(
 
 @settings(max_examples=cases(100))
 @given(NETWORKS, st.lists(st.tuples(st.integers(0, 99), st.booleans()), max_size=25))
-def test_a_run_takes_what_the_semantics_take(system: System, choices: list[tuple[int, bool]]) -> None:
+def test_an_execution_takes_the_same_steps_as_the_semantics(system: System, choices: list[tuple[int, bool]]) -> None:
     """In place or as plain values: the same events are possible and lead to the same states."""
     semantics = Semantics(system)
     run = Execution(Semantics(system))
@@ -349,7 +349,7 @@ def test_a_walk_that_has_nothing_left_to_do_ends() -> None:
     assert all(0 < walks <= 10 for walks in met.values())
 
 
-def test_what_is_never_met_is_said() -> None:
+def test_an_unreached_situation_is_reported() -> None:
     found = simulate(chat(2), [sometimes("never", lambda state: False)], seed=1, steps=50, walks=2)
     assert [(p.name, p.verdict, p.walks) for p in found.properties] == [("never", "never met", 0)]
     assert found.verdict == "not violated"
@@ -433,7 +433,7 @@ def test_an_initial_state_may_be_at_fault() -> None:
         (lambda: Faults(loss=2), "loss is a chance, from 0 to 1, not 2"),
     ],
 )
-def test_what_no_simulation_can_answer_is_refused(request_: Callable[[], Any], text: str) -> None:
+def test_an_invalid_simulation_raises_usage_error(request_: Callable[[], Any], text: str) -> None:
     with pytest.raises(UsageError, match=text):
         request_()
 

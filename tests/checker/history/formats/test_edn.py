@@ -49,7 +49,7 @@ def plain(value: Any) -> Any:
 
 
 @given(VALUES)
-def test_what_an_independent_writer_wrote_is_read_as_its_reader_reads_it(value: Any) -> None:
+def test_the_reader_agrees_with_an_independent_library(value: Any) -> None:
     text = edn_format.dumps({"v": value})
     (item,) = read(text)
     assert to_hashable(item) == plain(edn_format.loads(text))
@@ -88,7 +88,7 @@ def test_the_line_of_a_value_is_where_it_begins() -> None:
 
 
 @given(st.text('[](){}#_"\\:;a1 \n', max_size=30))
-def test_whatever_comes_is_read_or_refused(text: str) -> None:
+def test_any_text_is_read_or_raises_format_error(text: str) -> None:
     with contextlib.suppress(FormatError):
         read(text)
 

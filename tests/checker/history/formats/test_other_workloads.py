@@ -58,7 +58,7 @@ def test_writes_beside_reads_of_sets(tmp_path: Path) -> None:
         judge_history(file, format="edn")
 
 
-def test_knossos_writes_what_was_read_into_the_invocation(tmp_path: Path) -> None:
+def test_knossos_writes_the_result_of_a_read_into_the_invocation(tmp_path: Path) -> None:
     file = tmp_path / "history.edn"
     file.write_text(
         """[{:process 4, :type :invoke, :f :write, :value 2}

@@ -52,7 +52,7 @@ def told(operation: Operation, result: spec.Result) -> Any:
 
 
 @given(st.lists(OPERATIONS, max_size=12), st.data())
-def test_etcd_means_what_the_specification_and_the_implementation_mean(
+def test_the_etcd_model_agrees_with_the_specification_and_the_implementation(
     operations: list[Operation], data: st.DataObject
 ) -> None:
     model = Etcd()

@@ -103,7 +103,7 @@ def test_the_module_is_tla() -> None:
 @pytest.mark.parametrize(
     ("there", "wrong"), [("Next ==", "Next = ="), ("/\\ UNCHANGED <<", "/\\ UNCHANGED <"), ("EXCEPT !", "EXCEPT ")]
 )
-def test_what_is_no_tla_is_refused(there: str, wrong: str) -> None:
+def test_invalid_tla_is_a_syntax_error(there: str, wrong: str) -> None:
     module = tla_module(RAFT)
     assert there in module
     with pytest.raises(SyntaxError, match="no TLA"):
@@ -125,7 +125,7 @@ def test_the_module_is_plain_ascii_and_narrow() -> None:
     assert max(map(len, module.splitlines())) <= 130
 
 
-def test_the_configuration_names_what_there_is() -> None:
+def test_the_configuration_and_the_module_have_the_same_names() -> None:
     module = tla_module(RAFT)
     config = tla_config(RAFT)
     for name in re.findall(r"^    (\w+)", config, flags=re.MULTILINE):
@@ -185,7 +185,7 @@ def test_assignments(assignment: Assignment, text: str, tla: str | None) -> None
 # What the tables say
 
 
-def test_what_a_crash_spares_is_what_restart_leaves_alone() -> None:
+def test_restart_changes_exactly_the_volatile_state() -> None:
     kept = {group.name: {function.name for function in group.functions} for group in groups(RAFT)}
     touched = {assignment.function.name for assignment in RESTART.update}
     assert not touched & kept["persistent"]

@@ -116,7 +116,7 @@ def test_tlc_finds_them_and_no_error(model: TlcModel, states: int, depth: int, t
 
 @needs_tlc
 @pytest.mark.parametrize("name", ["BecomeLeader", "ClientRequest", "HandleAppendEntries"])
-def test_tlc_finds_out_what_is_wrong_without_guards(name: str, tmp_path: Path) -> None:
+def test_tlc_finds_a_violation_without_guards(name: str, tmp_path: Path) -> None:
     action = RAFT.action(name)
     careless = replace(action, guard={})
     output = tlc(RAFT.with_action(careless), TlcModel(), tmp_path)

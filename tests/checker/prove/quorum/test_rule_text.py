@@ -14,7 +14,7 @@ n = z3.Int("n")
 
 
 @given(text=RULES, servers=st.integers(1, 40))
-def test_a_rule_means_what_python_says(text: str, servers: int) -> None:
+def test_a_rule_evaluates_as_in_python(text: str, servers: int) -> None:
     rule = RuleText(text)
     expected = by_python(text, servers)
     if expected is None:
@@ -92,7 +92,7 @@ def test_the_formula_says_the_same(text: str, servers: int) -> None:
         ("9" * 5000, "characters"),
     ],
 )
-def test_what_is_no_rule_is_refused(text: str, says: str) -> None:
+def test_an_invalid_rule_raises_usage_error(text: str, says: str) -> None:
     with pytest.raises(UsageError, match=says) as caught:
         RuleText(text)
     assert len(str(caught.value).splitlines()) == 1

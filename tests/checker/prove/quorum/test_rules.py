@@ -187,7 +187,7 @@ def test_the_tolerance_of_flexible_quorums() -> None:
         (3, "invalid rule 3: expected a text or a function of n"),
     ],
 )
-def test_what_is_no_rule_is_refused(rule: Any, says: str) -> None:
+def test_an_invalid_rule_raises_usage_error(rule: Any, says: str) -> None:
     with pytest.raises(UsageError) as caught:
         check_quorum_rule(rule)
     assert says in str(caught.value)
@@ -245,7 +245,7 @@ def test_one_rule_or_two() -> None:
         check_quorum_rule("n", commit_rule="n")
 
 
-def test_what_z3_does_not_know_is_inconclusive() -> None:
+def test_an_unknown_from_z3_is_inconclusive() -> None:
     with patch.object(queries, "RESOURCES_PER_QUERY", 20_000):
         result = check_quorum_rule("n // 2 + 1 - (n*n*n + 2*n) % 3")
     assert (result.verdict, result.checked_up_to) == ("inconclusive", 1_000)

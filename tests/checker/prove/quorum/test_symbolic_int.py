@@ -76,7 +76,7 @@ def test_rounding_down_is_right_for_every_number() -> None:
 
 
 @given(left=st.integers(-3, 3), right=st.integers(-3, 3))
-def test_what_is_not_reached_need_not_exist(left: int, right: int) -> None:
+def test_an_unreached_operand_may_be_undefined(left: int, right: int) -> None:
     quotient = SymbolicInt(a) // SymbolicInt(b)
     guarded = chosen(SymbolicInt(b) != 0, quotient, 5)
     assert value(guarded.defined, left, right)
@@ -110,6 +110,6 @@ def test_what_is_not_reached_need_not_exist(left: int, right: int) -> None:
         (lambda n: "n" + n, "invalid value 'n' in the rule"),
     ],
 )
-def test_what_needs_to_know_the_number_is_refused(use: Callable[[Any], Any], says: str) -> None:
+def test_operations_that_need_a_concrete_number_are_refused(use: Callable[[Any], Any], says: str) -> None:
     with pytest.raises(UsageError, match=says):
         use(SymbolicInt(a))

@@ -37,7 +37,7 @@ def only(*actions: str) -> Specification:
     return replace(RAFT, actions=tuple(map(RAFT.action, actions)), lemmas=lemmas)
 
 
-def test_every_proposition_is_an_obligation_of_every_action_that_changes_what_it_mentions() -> None:
+def test_a_proposition_is_an_obligation_of_every_action_that_changes_its_functions() -> None:
     keys = {obligation.key for obligation in OBLIGATIONS}
     assert len(keys) == len(OBLIGATIONS)
     assert {f"initial/{proposition.name}" for proposition in RAFT.invariants} <= keys
@@ -106,7 +106,7 @@ FALSE_PROPOSITIONS = [
 
 @pytest.mark.parametrize("proposition", FALSE_PROPOSITIONS, ids=lambda proposition: proposition.name)
 @pytest.mark.parametrize("strategy", STRATEGIES, ids=lambda name: name)
-def test_what_is_false_is_not_proved_by_any_strategy(
+def test_no_strategy_proves_a_false_proposition(
     proposition: Proposition, strategy: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     if not THOROUGH:
@@ -123,7 +123,7 @@ def hasty(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.usefixtures("hasty")
-def test_what_does_not_follow_is_refuted_by_a_state() -> None:
+def test_a_property_that_does_not_follow_is_refuted_by_a_state() -> None:
     proof = prove_raft(load_certificate(), replace(only(), derived=(), safety=(FALSE_PROPOSITIONS[1],)))
     outcome = next(outcome for outcome in proof.outcomes if outcome.name == "No Leader")
     assert outcome.verdict == "refuted"
@@ -247,7 +247,9 @@ def test_a_wrong_guard_written_into_the_specification(
         ('{"schema": "raftproof-certificate/1", "solver": "", "proofs": {"a": 1}}', "invalid certificate"),
     ],
 )
-def test_what_is_no_certificate(text: str, says: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_invalid_certificate_raises_format_error(
+    text: str, says: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     file = tmp_path / "certificate.json"
     file.write_text(text)
     with pytest.raises(FormatError, match=says):

@@ -42,7 +42,7 @@ def told(response: rpc.WatchResponse) -> list[tuple[str, bytes, bytes, int]]:
     ]
 
 
-def test_a_watch_tells_what_happens_from_its_creation_on() -> None:
+def test_a_watch_reports_the_events_after_its_creation() -> None:
     async def scenario(one: Served) -> None:
         await one.put(b"a", b"before")
         call = await one.watch(Create(key=b"a"))

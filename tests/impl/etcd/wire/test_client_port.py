@@ -243,7 +243,7 @@ BROKEN = [
 
 
 @pytest.mark.parametrize(("data", "kind", "code"), BROKEN, ids=lambda value: repr(value)[:40])
-def test_what_breaks_http_2(data: bytes, kind: int, code: int) -> None:
+def test_a_violation_of_http_2_gets_its_error_code(data: bytes, kind: int, code: int) -> None:
     async def scenario(one: Served) -> None:
         assert code_of(await talk(one.port, START + data, enough=code_of)) == (kind, code)
         assert (await one.put(b"a")).header.revision == 2
@@ -263,7 +263,7 @@ ALLOWED = [
 
 
 @pytest.mark.parametrize("data", ALLOWED, ids=repr)
-def test_what_is_allowed_by_http_2_and_of_no_use_here(data: bytes) -> None:
+def test_valid_but_unused_frames_of_http_2_are_ignored(data: bytes) -> None:
     async def scenario(one: Served) -> None:
         answer = frames(await talk(one.port, START + data + request(GET), enough=ends))
         assert json.loads(next(payload for kind, _, _, payload in answer if kind == h2.DATA))["etcdserver"] == "3.5.36"

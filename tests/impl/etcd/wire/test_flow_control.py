@@ -160,7 +160,7 @@ def test_a_client_that_sends_more_than_its_window_is_stopped(monkeypatch: pytest
     run(scenario)
 
 
-def test_a_window_is_given_back_for_what_was_taken_and_for_padding_and_for_no_more(
+def test_a_window_is_replenished_only_for_consumed_data_and_padding(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     """Requests that wait are bytes, not messages, which would take fifty times as much."""

@@ -344,7 +344,7 @@ def test_a_file_in_place_of_the_folder(tmp_path: Path) -> None:
         (errno.EINTR, "Interrupted system call$"),
     ],
 )
-def test_errors_name_the_file_and_say_what_to_do(number: int, text: str) -> None:
+def test_errors_name_the_file_and_the_remedy(number: int, text: str) -> None:
     system = MemoryFileSystem()
     system.mkdir("/data")
     system.names.clear()
