@@ -66,7 +66,6 @@ nav:
       - Test another Raft, step by step: guides/lockstep.md
       - Test a Raft with threads: guides/threads.md
       - Model check another Raft: guides/check-library.md
-      - Test another Raft with vectors: guides/vectors.md
       - Replicate your state machine: guides/library.md
       - Operate a cluster: guides/operations.md
       - Replace a failed server: guides/replace.md

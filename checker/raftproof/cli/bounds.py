@@ -1,4 +1,4 @@
-"""The options for the bounds of a cluster, which `check`, `simulate`, `explorer` and `vectors` share.
+"""The options for the bounds of a cluster, which `check`, `simulate` and `explorer` share.
 
 Typer reads options from the signature of a function. `with_bounds` adds them to a signature, so that four
 commands need not repeat them. Each has the name, the type and the default of a field of `Bounds`.

@@ -48,7 +48,6 @@ USES = {
         Command(
             "judge lockstep", "judge_lockstep.lockstep", "Drive an implementation step by step, and judge each step"
         ),
-        Command("vectors", "vectors.vectors", "Write test vectors for the unit tests of an implementation"),
     ),
     "Run a key-value store with etcd's API": (
         Command("cluster", "cluster.cluster", "Run a cluster on this machine"),

@@ -1,7 +1,7 @@
 """Judge whether the steps of another implementation of Raft follow the specification.
 
 `trace` judges a recorded run. `lockstep` drives a running implementation at random, `scripts` by hand, and the `suite`
-in all ways that we know. `exploration` visits all its states. `vectors` writes steps for its own tests.
+in all ways that we know. `exploration` visits all its states.
 """
 
 from raftproof.conformance.lockstep.api import judge_lockstep, replay_lockstep

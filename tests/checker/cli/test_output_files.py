@@ -18,7 +18,6 @@ BAD_REQUESTS = [
     ["judge", "lockstep", "--adapter", "no-such-program", "--save"],
     ["check", "--mutant", "nonsense", "--json"],
     ["simulate", "--mutant", "nonsense", "--trace"],
-    ["vectors", "--servers", "99", "--output"],
 ]
 
 

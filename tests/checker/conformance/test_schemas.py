@@ -7,7 +7,6 @@ from typing import Any
 import msgspec
 import pytest
 
-from raftproof.conformance.vectors.document import Vector, VectorsHeader
 from raftproof.history.formats.json_lines import JsonEvent, JsonHeader
 from raftproof.model import Network
 from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
@@ -20,7 +19,6 @@ SCHEMAS: dict[str, tuple[str, tuple[type, ...]]] = {
         f"A line of a trace in the format {FORMAT}: the first is a TraceHeader, the others are TraceSteps",
         (TraceHeader, TraceStep),
     ),
-    "conformance/vectors/vectors.schema.json": ("A line of conformance vectors", (VectorsHeader, Vector)),
     "history/formats/history.schema.json": (
         "A line of a history, as raftproof judge history --format json reads it",
         (JsonHeader, JsonEvent),
