@@ -30,8 +30,8 @@ from raftimpl.core.types import (
 from raftimpl.trace import known_of_torn_step, message_record, start_record, step_record, text_of
 from raftproof.cli.main import main
 from raftproof.conformance import judge_trace
-from raftproof.refinement import steps
-from raftproof.refinement.steps import Message
+from raftproof.oracle import steps
+from raftproof.oracle.steps import Message
 from tests.impl.core.strategies import MESSAGES
 
 NAMES = ["a", "b", "c"]

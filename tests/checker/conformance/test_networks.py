@@ -16,8 +16,8 @@ from raftproof.conformance.lockstep.schedules import read_schedule
 from raftproof.conformance.trace.network import NETWORKS
 from raftproof.errors import UsageError
 from raftproof.model import Network
+from raftproof.oracle.steps import FORMAT
 from raftproof.raft import MUTANTS
-from raftproof.refinement.steps import FORMAT
 from tests.checker.conformance.lockstep.adapters import Ask, Changed
 from tests.checker.conformance.test_schemas import OLD_NETWORKS, PACKAGE
 

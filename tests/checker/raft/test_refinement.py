@@ -32,12 +32,12 @@ from raftimpl.core.types import (
 from raftproof import Network, System, check
 from raftproof.errors import ModelError
 from raftproof.model import DEFER, Deliver, Property, Send, Step
+from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
 from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, refused_at
 from raftproof.raft.system import Observer, permute_raft
-from raftproof.refinement.actions import ACTIONS, WITHOUT_GHOSTS
 from raftspec.logic import Kind, functions_in
 from raftspec.proof import RAFT
 from tests.checker.raft.refinement_steps import (

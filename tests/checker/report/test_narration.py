@@ -9,10 +9,10 @@ import pytest
 
 from raftproof import ModelError, Process, Send, Step, System, always, check, describe
 from raftproof.cli.main import main
+from raftproof.oracle.steps import Message
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from raftproof.raft.properties.progress import MAX_ATTEMPTS, progress_property
 from raftproof.raft.suite import SUITE
-from raftproof.refinement.steps import Message
 from raftproof.report.commands.suite import exploration_line
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator

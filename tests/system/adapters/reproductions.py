@@ -15,7 +15,7 @@ import pytest
 from adapters.catalogue import ADAPTERS, describe
 from raftproof.conformance import ScriptedCluster
 from raftproof.conformance.lockstep.adapter import AdapterProcess
-from raftproof.refinement.steps import TraceState, TraceStep
+from raftproof.oracle.steps import TraceState, TraceStep
 from tests.support.toolchains import adapter
 
 

@@ -14,7 +14,7 @@ import pytest
 
 from raftproof.cli.main import main
 from raftproof.conformance import judge_lockstep
-from raftproof.refinement.steps import TraceHeader, TraceStep
+from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.system.adapters.support import (
     ETCD_FAULTS,
 )

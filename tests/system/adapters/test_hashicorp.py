@@ -9,7 +9,7 @@ import pytest
 
 from adapters.catalogue import ADAPTERS
 from raftproof.conformance import judge_trace
-from raftproof.refinement.steps import TraceHeader, TraceStep
+from raftproof.oracle.steps import TraceHeader, TraceStep
 from tests.support.toolchains import go_program
 
 MAX_WAIT_S = 60

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from adapters.faulty import with_fault
 from raftproof.conformance import judge_lockstep
-from raftproof.refinement.steps import RequestVoteResponse
+from raftproof.oracle.steps import RequestVoteResponse
 from tests.support.toolchains import adapter
 from tests.system.adapters.reproductions import Reproduction
 from tests.system.adapters.support import (

@@ -24,8 +24,8 @@ from raftproof.conformance.exploration.library import (
     too_coarse,
 )
 from raftproof.conformance.lockstep.descriptions import describe_result
+from raftproof.oracle.steps import Other
 from raftproof.raft.properties.views import is_leader
-from raftproof.refinement.steps import Other
 
 WALK_MOVES = 16
 

@@ -20,7 +20,7 @@ from raftproof.conformance.lockstep.protocol import (
     StoppedError,
     shown,
 )
-from raftproof.refinement.steps import Message, TraceStep
+from raftproof.oracle.steps import Message, TraceStep
 
 Request = Mapping[str, Any]
 

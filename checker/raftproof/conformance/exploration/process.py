@@ -18,13 +18,13 @@ from raftproof.conformance.lockstep.protocol import AdapterError, EventKind, Loc
 from raftproof.conformance.lockstep.run import mismatches
 from raftproof.conformance.trace.alone import Past, ServerJudge
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import Refused
+from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, Node, changed, command, joint_changes, members_in
 from raftproof.raft.properties.views import is_leader
 from raftproof.raft.system import NOTHING, AppliedAt, Committed, Notice, ReadAnswer
-from raftproof.refinement import steps as msg
-from raftproof.refinement.actions import Refused
-from raftproof.refinement.inference import PRE_VOTES, Content
 from raftspec import properties
 
 LibraryInput = LockstepEvent | CrashWithin | Deliver

@@ -22,6 +22,7 @@ from raftproof.conformance.exploration.process import (
 from raftproof.conformance.lockstep.protocol import LockstepEvent
 from raftproof.engine.symmetry import AsymmetryError, Permutation
 from raftproof.model import FORBID, Deferral, Deliver, Property, Step, System, sometimes
+from raftproof.oracle import steps as msg
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, Node
 from raftproof.raft.properties import raft_properties
@@ -29,7 +30,6 @@ from raftproof.raft.properties.views import entries_committed, nothing
 from raftproof.raft.properties.witnesses import may_install_snapshots
 from raftproof.raft.symmetry import permute_node
 from raftproof.raft.system import History, Notice, Observer, permute_raft, summarize
-from raftproof.refinement import steps as msg
 from raftspec import properties
 
 MAX_SYMMETRIC_SERVERS = 4

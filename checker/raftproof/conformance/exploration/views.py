@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from raftimpl.core import types as core
 from raftproof.conformance.errors import MalformedStepError
+from raftproof.oracle.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
 from raftproof.raft.process import Node
-from raftproof.refinement.steps import InstallSnapshot, LogChange, TracedEntry, TraceStep
 
 
 class View(NamedTuple):

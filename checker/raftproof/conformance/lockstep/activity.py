@@ -6,7 +6,7 @@ for the same seed: if only the reference achieves one of them, the answer is inc
 
 from collections import Counter
 
-from raftproof.refinement.steps import InstallSnapshot, PreVoteResponse, RequestVoteResponse, TraceState, TraceStep
+from raftproof.oracle.steps import InstallSnapshot, PreVoteResponse, RequestVoteResponse, TraceState, TraceStep
 
 FIGURES = (
     "elections begun",

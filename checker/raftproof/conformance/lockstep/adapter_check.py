@@ -24,7 +24,7 @@ from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
 from raftproof.conformance.lockstep.sent_messages import SentMessage
 from raftproof.judgement import Judgement, Rejection
 from raftproof.model import Network
-from raftproof.refinement.steps import AppendEntries, TraceStep
+from raftproof.oracle.steps import AppendEntries, TraceStep
 
 SERVERS = ["1", "2", "3"]
 SEED = 1

@@ -4,7 +4,7 @@ from collections.abc import Mapping
 
 from raftproof.conformance.lockstep.protocol import EventKind, LockstepEvent
 from raftproof.conformance.lockstep.sent_messages import SentMessage
-from raftproof.refinement.steps import Message, TraceStep, in_braces
+from raftproof.oracle.steps import Message, TraceStep, in_braces
 
 EVENT_WORDS: Mapping[EventKind, str] = {
     "timeout": "has an election timeout",

@@ -6,7 +6,7 @@ from typing import Any, Literal, Protocol
 import msgspec
 
 from raftproof.errors import RaftproofError
-from raftproof.refinement.steps import FORMAT, TraceHeader, TraceStep
+from raftproof.oracle.steps import FORMAT, TraceHeader, TraceStep
 
 OptionalKind = Literal["compact", "read", "transfer", "check_quorum", "change_voters"]
 """The requests that an adapter gets only if it has declared them."""

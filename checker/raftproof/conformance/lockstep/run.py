@@ -27,7 +27,7 @@ from raftproof.conformance.lockstep.sent_messages import SentMessage, SentMessag
 from raftproof.conformance.trace.validator import TraceValidator, without_id
 from raftproof.judgement import Rejection
 from raftproof.model import Network
-from raftproof.refinement.steps import Message, TraceHeader, TraceState, TraceStep
+from raftproof.oracle.steps import Message, TraceHeader, TraceState, TraceStep
 from raftspec import properties
 
 SPONTANEOUS = ("timeout", "heartbeat", "other")

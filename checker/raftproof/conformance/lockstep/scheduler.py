@@ -23,7 +23,7 @@ from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.sent_messages import SentMessage
 from raftproof.engine.simulation.scheduler import Rng
 from raftproof.model import Network
-from raftproof.refinement.steps import PreVote, RequestVote
+from raftproof.oracle.steps import PreVote, RequestVote
 from raftspec.quorum import majority
 
 # The length of a phase, in events.

@@ -14,7 +14,7 @@ from raftproof.engine.shrinking import shrink
 from raftproof.errors import FormatError, UsageError
 from raftproof.files import read_file
 from raftproof.model import Network
-from raftproof.refinement.steps import TraceHeader, TraceStep
+from raftproof.oracle.steps import TraceHeader, TraceStep
 
 FORMAT = "raftproof/lockstep/1"
 

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from raftproof.conformance.lockstep.protocol import LockstepEvent
 from raftproof.model import Network
-from raftproof.refinement.steps import Message
+from raftproof.oracle.steps import Message
 
 
 class Origin(NamedTuple):

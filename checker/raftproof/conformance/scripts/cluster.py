@@ -26,7 +26,7 @@ from raftproof.conformance.lockstep.run import begin_run
 from raftproof.conformance.lockstep.sent_messages import SentMessage, with_origins
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.judgement import Rejection
-from raftproof.refinement.steps import Message, TracedEntry, TraceState, TraceStep
+from raftproof.oracle.steps import Message, TracedEntry, TraceState, TraceStep
 
 SEED = 1
 

@@ -14,7 +14,7 @@ the schedule is never accepted.
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.scripts.cluster import ScriptedCluster
-from raftproof.refinement.steps import AppendEntries, AppendEntriesResponse, Message
+from raftproof.oracle.steps import AppendEntries, AppendEntriesResponse, Message
 
 SERVERS = "12345"
 FOLLOWERS = "234"

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.suite.scenes import Scene
 from raftproof.engine.symmetry import Permutation, inverse
-from raftproof.refinement.log import LogEntry
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.log import LogEntry
+from raftproof.oracle.steps import TraceConfiguration
 
 
 class View(NamedTuple):

@@ -11,7 +11,7 @@ from raftproof.conformance.lockstep.protocol import OptionalKind
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.suite.scenes import Scene, Verb, changes, flow, play
 from raftproof.engine.simulation.scheduler import Rng
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.steps import TraceConfiguration
 
 Kind = Literal[Verb, "late"]
 

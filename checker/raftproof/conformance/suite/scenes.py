@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from raftproof.conformance.lockstep.protocol import LockstepEvent, Membership, OptionalKind
 from raftproof.conformance.lockstep.run import LockstepRun
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.steps import TraceConfiguration
 
 Verb = Literal["elect", "replicate", "reboot", "propose", "change", OptionalKind]
 

@@ -25,7 +25,7 @@ from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import replay
 from raftproof.conformance.suite.predictions import Cluster, History, Situation, View, Views
 from raftproof.conformance.suite.scenes import Scene, changes, play
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.steps import TraceConfiguration
 
 STATES_FOR_A_REQUEST = 2
 """Predicted states cost no requests, but time and memory. This limits them in proportion to the requests."""

@@ -13,9 +13,9 @@ from raftproof.conformance.trace.conditions import CONDITIONS
 from raftproof.conformance.trace.properties import Promises, SafetyProperties
 from raftproof.conformance.trace.reads import require_applied
 from raftproof.conformance.trace.validator import TraceValidator
-from raftproof.refinement import steps as msg
-from raftproof.refinement.inference import Content, content_of
-from raftproof.refinement.server import Server, TermIndex
+from raftproof.oracle import steps as msg
+from raftproof.oracle.inference import Content, content_of
+from raftproof.oracle.server import Server, TermIndex
 
 HARMLESS = frozenset(name for name, condition in CONDITIONS.items() if not condition.is_needed)
 

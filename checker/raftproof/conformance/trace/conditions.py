@@ -12,8 +12,8 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from raftproof.errors import unknown_name
-from raftproof.refinement.actions import ACTIONS, Refused
-from raftproof.refinement.sequence import CHANGED_BY, RULE_OF
+from raftproof.oracle.actions import ACTIONS, Refused
+from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties
 
 

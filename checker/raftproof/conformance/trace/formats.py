@@ -6,7 +6,7 @@ from typing import Literal, get_args
 import msgspec
 
 from raftproof.lines import Lines
-from raftproof.refinement.steps import FORMAT
+from raftproof.oracle.steps import FORMAT
 
 FormatName = Literal["raftproof", "etcd"]
 

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.errors import unknown_name
 from raftproof.model import Network
-from raftproof.refinement.actions import Refused
+from raftproof.oracle.actions import Refused
 
 MAX_REMEMBERED = 200_000
 """Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""

@@ -6,12 +6,12 @@ A false condition is reported, and the action is taken all the same. So the rest
 from msgspec.structs import replace
 
 from raftproof.conformance.errors import UnknownStateError
-from raftproof.refinement.actions import Actions, Append, Differ, Refused
-from raftproof.refinement.inference import apply_reported, unexplained_values
-from raftproof.refinement.log import Log
-from raftproof.refinement.sequence import ActionSequence
-from raftproof.refinement.server import AppliedConfiguration, Server, TermIndex
-from raftproof.refinement.steps import TraceStep
+from raftproof.oracle.actions import Actions, Append, Differ, Refused
+from raftproof.oracle.inference import apply_reported, unexplained_values
+from raftproof.oracle.log import Log
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, Server, TermIndex
+from raftproof.oracle.steps import TraceStep
 
 
 class ObservedStep(ActionSequence):

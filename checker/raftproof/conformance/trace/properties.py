@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.network import MAX_REMEMBERED
-from raftproof.refinement import steps as msg
-from raftproof.refinement.actions import Refused
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.server import Server, TermIndex
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import Refused
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.server import Server, TermIndex
 from raftspec import properties
 
 

@@ -5,7 +5,7 @@ from collections import OrderedDict
 from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.trace.network import MAX_REMEMBERED
 from raftproof.conformance.trace.properties import violation
-from raftproof.refinement.steps import TraceStep
+from raftproof.oracle.steps import TraceStep
 from raftspec import properties
 
 

@@ -27,12 +27,12 @@ from raftproof.errors import FormatError
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.refinement import steps as msg
-from raftproof.refinement.actions import Actions, Append, Refused
-from raftproof.refinement.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.sequence import ActionSequence
-from raftproof.refinement.server import AppliedConfiguration, Server
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import Actions, Append, Refused
+from raftproof.oracle.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, Server
 
 HEADER = msgspec.json.Decoder(msg.TraceHeader)
 STEP = msgspec.json.Decoder(msg.TraceStep)

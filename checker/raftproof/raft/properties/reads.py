@@ -10,7 +10,7 @@ from functools import cache
 from typing import Any
 
 from raftimpl.core import types as core
-from raftproof.refinement.actions import ACTIONS, WITHOUT_GHOSTS, Refused
+from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, Refused
 from raftspec.logic.evaluator import Evaluator
 from raftspec.universe import Entry, VoterSets, cluster
 

@@ -1,7 +1,7 @@
 """Refinement: each step of the implementation is a sequence of specified actions, or invisible to the specification.
 
 A step is recorded as in a trace (`raftimpl.trace`), and explained like a step of any other implementation
-(`raftproof.refinement`). Traces have no reads: `raftproof.raft.properties.reads` judges these.
+(`raftproof.oracle`). Traces have no reads: `raftproof.raft.properties.reads` judges these.
 
 Each step is judged alone, for one server. That is enough: the guard and the effect of an action of server n depend only
 on the state of server n and on sent messages, never on the absence of a message (except that a new message has a new
@@ -22,15 +22,15 @@ from raftimpl.core import types as core
 from raftproof.engine import Counterexample
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Property, Step, always_step
+from raftproof.oracle.actions import Actions, Refused
+from raftproof.oracle.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.steps import TraceConfiguration, TraceState, TraceStep
 from raftproof.raft.process import Announcement, Crash, Lost, ModelInput, Node, entries_in, whole
 from raftproof.raft.properties.reads import ReadJudge, involves_reads
 from raftproof.raft.symmetry import permute_message, permute_server
-from raftproof.refinement.actions import Actions, Refused
-from raftproof.refinement.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.sequence import ActionSequence
-from raftproof.refinement.server import AppliedConfiguration, Server
-from raftproof.refinement.steps import TraceConfiguration, TraceState, TraceStep
 from raftspec import properties
 
 NAME = properties.REFINES_THE_SPECIFICATION.name

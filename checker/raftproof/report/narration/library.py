@@ -10,8 +10,8 @@ from raftproof.conformance.exploration.system import node_of
 from raftproof.conformance.lockstep.descriptions import describe_result
 from raftproof.conformance.trace.alone import ServerJudge
 from raftproof.model import Deliver, Property, Send
+from raftproof.oracle.actions import Refused
 from raftproof.raft.process import CrashWithin
-from raftproof.refinement.actions import Refused
 from raftproof.report.labels import PlainLabels
 from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
 from raftproof.report.narration.narrator import Narrator

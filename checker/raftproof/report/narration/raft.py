@@ -15,12 +15,12 @@ from raftimpl.core import types as core
 from raftproof.engine import Counterexample, GlobalState
 from raftproof.errors import ModelError
 from raftproof.model import Property, Step, always_step
+from raftproof.oracle.steps import Message, TraceStep
 from raftproof.raft import Bounds, RaftLabels, raft_properties
 from raftproof.raft.process import Announcement, Crash, Node, core_input
 from raftproof.raft.properties.refinement import NAME, refinement
 from raftproof.raft.rules import variant_named, variant_text
 from raftproof.raft.system import History
-from raftproof.refinement.steps import Message, TraceStep
 from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
 from raftproof.report.narration.evidence import EVIDENCE, FaultContext
 from raftproof.report.narration.narrator import Narrator

@@ -19,8 +19,8 @@ from raftproof.conformance.trace.formats import FormatName
 from raftproof.conformance.trace.validator import STEP, TraceValidator, without_id
 from raftproof.errors import UsageError
 from raftproof.judgement import Rejection
-from raftproof.refinement import steps as trace
-from raftproof.refinement.log import Log, LogEntry
+from raftproof.oracle import steps as trace
+from raftproof.oracle.log import Log, LogEntry
 from raftproof.report.narration.records import (
     NarratedStep,
     Narration,

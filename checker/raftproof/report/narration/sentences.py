@@ -7,7 +7,7 @@ The sentences for inputs of the model, such as a crash, a read or a leadership t
 `raftproof.raft.labels`: properties quote them too, and may not import this package.
 """
 
-from raftproof.refinement import steps as trace
+from raftproof.oracle import steps as trace
 from raftproof.report.narration.records import NarratedStep, ShownState
 
 

@@ -10,7 +10,7 @@ from raftproof.conformance.lockstep.findings import schedule_in_words
 from raftproof.conformance.lockstep.recovery import recovers
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.lockstep.schedules import schedule_of
-from raftproof.refinement import steps as msg
+from raftproof.oracle import steps as msg
 from tests.checker.conformance.lockstep.adapters import Ask, Changed, lying
 
 

@@ -8,9 +8,9 @@ from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.suite.predictions import History, Situation, View, Views
 from raftproof.conformance.suite.scenes import Scene
 from raftproof.conformance.suite.search import DirectedSearch, Limits
+from raftproof.oracle.log import LogEntry
+from raftproof.oracle.steps import TraceConfiguration
 from raftproof.raft import MUTANTS
-from raftproof.refinement.log import LogEntry
-from raftproof.refinement.steps import TraceConfiguration
 
 
 def searched(adapter: ReferenceAdapter, limits: Limits, steps: int) -> LockstepOutcome:

@@ -8,8 +8,8 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.conformance.trace.conditions import CONDITIONS, HARMLESS, NEEDED, Condition
 from raftproof.errors import UsageError
+from raftproof.oracle.actions import ACTIONS
 from raftproof.pytest_plugin import Judge
-from raftproof.refinement.actions import ACTIONS
 from raftspec.proof import RAFT
 from tests.checker.conformance.trace.stories import (
     ABC,

@@ -10,7 +10,7 @@ from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
 from raftproof.conformance.trace.network import NETWORKS, DuplicatingNetwork
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.refinement.log import Log
+from raftproof.oracle.log import Log
 from tests.checker.conformance.trace import steady
 
 SHORT = 1_000

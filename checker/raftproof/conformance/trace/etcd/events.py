@@ -7,8 +7,8 @@ import msgspec
 
 from raftproof.conformance.trace.formats import format_of, require_no_history
 from raftproof.lines import Lines
-from raftproof.refinement.server import Server
-from raftproof.refinement.steps import Number, TraceConfiguration
+from raftproof.oracle.server import Server
+from raftproof.oracle.steps import Number, TraceConfiguration
 
 NO_VOTE = "0"
 """The value of `vote` without a vote."""

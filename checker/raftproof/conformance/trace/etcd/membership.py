@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from raftproof.conformance.trace.etcd.events import FOLLOWER, NO_VOTE, EtcdEvent, SingleChange
 from raftproof.conformance.trace.etcd.node import Alternative, EtcdServer, StartPhase, apply_to_each
 from raftproof.conformance.trace.properties import violation
-from raftproof.refinement.actions import Refused
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.server import AppliedConfiguration, Server
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.actions import Refused
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.steps import TraceConfiguration
 from raftspec import properties
 
 

@@ -4,8 +4,8 @@ from typing import NamedTuple
 
 from raftproof.conformance.trace.etcd.events import NO_VOTE, EtcdMessage
 from raftproof.conformance.trace.etcd.node import PendingMessage
-from raftproof.refinement.actions import Append, Fact, Refused
-from raftproof.refinement.sequence import ActionSequence
+from raftproof.oracle.actions import Append, Fact, Refused
+from raftproof.oracle.sequence import ActionSequence
 
 
 def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | None:

@@ -17,10 +17,10 @@ from msgspec.structs import replace
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
-from raftproof.refinement.actions import Actions, Append, Refused
-from raftproof.refinement.log import Log
-from raftproof.refinement.sequence import ActionSequence
-from raftproof.refinement.server import Server
+from raftproof.oracle.actions import Actions, Append, Refused
+from raftproof.oracle.log import Log
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import Server
 
 T = TypeVar("T")
 

@@ -45,11 +45,11 @@ from raftproof.conformance.trace.properties import SafetyProperties
 from raftproof.judgement import Difference, Rejection
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.refinement.actions import Actions, Append, Refused
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.sequence import ActionSequence
-from raftproof.refinement.server import AppliedConfiguration, Server
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.actions import Actions, Append, Refused
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import AppliedConfiguration, Server
+from raftproof.oracle.steps import TraceConfiguration
 
 STORAGE = "a vote or an acknowledgement is fsynced before anybody receives it"
 COMPLETE = "the trace has every event that etcd's raft can record; an id always belongs to the same server"

@@ -12,12 +12,12 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
-from raftproof.refinement import steps as msg
-from raftproof.refinement.actions import Append, Fact, Refused
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.sequence import ActionSequence
-from raftproof.refinement.server import Server
-from raftproof.refinement.steps import TraceState, TraceStep
+from raftproof.oracle import steps as msg
+from raftproof.oracle.actions import Append, Fact, Refused
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.sequence import ActionSequence
+from raftproof.oracle.server import Server
+from raftproof.oracle.steps import TraceState, TraceStep
 from raftspec import properties
 
 PRE_VOTES = (msg.PreVote, msg.PreVoteResponse)

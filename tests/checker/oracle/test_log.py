@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from raftproof.refinement.log import Log, LogEntry
+from raftproof.oracle.log import Log, LogEntry
 
 TERMS = st.lists(st.integers(1, 4), max_size=12).map(sorted)
 

@@ -4,8 +4,8 @@ from typing import Any
 
 import msgspec
 
-from raftproof.refinement.log import Log
-from raftproof.refinement.steps import TraceConfiguration, in_braces
+from raftproof.oracle.log import Log
+from raftproof.oracle.steps import TraceConfiguration, in_braces
 
 
 class TermIndex(msgspec.Struct, frozen=True, order=True):

@@ -16,9 +16,9 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from raftproof.refinement.log import Log, LogEntry
-from raftproof.refinement.server import Server
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.log import Log, LogEntry
+from raftproof.oracle.server import Server
+from raftproof.oracle.steps import TraceConfiguration
 from raftspec import raft
 from raftspec.logic import Action, Kind, Sort
 from raftspec.logic.evaluator import Change, Evaluator, Universe

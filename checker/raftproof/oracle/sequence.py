@@ -10,10 +10,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftproof.refinement.actions import Actions, Append, Differ, Fact, Refused, refuse
-from raftproof.refinement.log import LogEntry
-from raftproof.refinement.server import AppliedConfiguration, Server, TermIndex
-from raftproof.refinement.steps import TraceConfiguration
+from raftproof.oracle.actions import Actions, Append, Differ, Fact, Refused, refuse
+from raftproof.oracle.log import LogEntry
+from raftproof.oracle.server import AppliedConfiguration, Server, TermIndex
+from raftproof.oracle.steps import TraceConfiguration
 from raftspec import raft
 
 CHANGED_BY: dict[str, tuple[str, ...]] = {
