@@ -1,7 +1,8 @@
 """Proofs: quorums and deployments, the safety of Raft for every cluster size, and the core's code.
 
 `quorum` proves that quorums intersect. `safety` assumes this, and proves the specification `raftspec` by induction.
-`code` proves that the Python code refines that specification. `export` prints it as Markdown or TLA+.
+`code` proves that the Python code refines that specification; `interpreter` executes the code on Z3 terms for it.
+`export` prints the specification as Markdown or TLA+.
 """
 
 from raftproof.prove.code.theorems import CodeOptions, CodeProof, prove_code

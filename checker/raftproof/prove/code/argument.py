@@ -13,12 +13,6 @@ from typing import Any
 import z3
 
 from raftimpl.core import types as core
-from raftproof.interpreter.conversion import arbitrary
-from raftproof.interpreter.operators import equal
-from raftproof.interpreter.path import path
-from raftproof.interpreter.sequences import cardinality, exists, item_at
-from raftproof.interpreter.terms import BOOL, INT, Term, all_of, any_of, implies
-from raftproof.interpreter.values import Record, Set, set_of
 from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import RECEIVED, SENDER, any_message, any_state
 from raftproof.prove.code.conditions import MESSAGES
@@ -45,6 +39,12 @@ from raftproof.prove.code.spec_state import (
     may_follow,
     sets_of,
 )
+from raftproof.prove.interpreter.conversion import arbitrary
+from raftproof.prove.interpreter.operators import equal
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.sequences import cardinality, exists, item_at
+from raftproof.prove.interpreter.terms import BOOL, INT, Term, all_of, any_of, implies
+from raftproof.prove.interpreter.values import Record, Set, set_of
 from raftproof.prove.safety.obligations import Encoding, Obligation
 from raftproof.prove.safety.symbolic import Symbolic
 from raftspec import properties, raft

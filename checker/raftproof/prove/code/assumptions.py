@@ -10,13 +10,6 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.raft import MAX_SERVERS, Raft
-from raftproof.interpreter.calls import Interpreter
-from raftproof.interpreter.conversion import arbitrary, field_types, has_type
-from raftproof.interpreter.operators import equal
-from raftproof.interpreter.path import for_all, path
-from raftproof.interpreter.sequences import exists, length
-from raftproof.interpreter.terms import BOOL, Term, all_of, negation
-from raftproof.interpreter.values import Items, Record, Union, cases
 from raftproof.prove.code import lemmas
 from raftproof.prove.code.relation import (
     APPENDS,
@@ -40,6 +33,13 @@ from raftproof.prove.code.spec_state import (
     configurations_are_valid,
     is_id,
 )
+from raftproof.prove.interpreter.calls import Interpreter
+from raftproof.prove.interpreter.conversion import arbitrary, field_types, has_type
+from raftproof.prove.interpreter.operators import equal
+from raftproof.prove.interpreter.path import for_all, path
+from raftproof.prove.interpreter.sequences import exists, length
+from raftproof.prove.interpreter.terms import BOOL, Term, all_of, negation
+from raftproof.prove.interpreter.values import Items, Record, Union, cases
 from raftspec.logic import Expression
 
 SENDER = z3.Int("sender")

@@ -22,14 +22,6 @@ from raftimpl.core import types as core
 from raftimpl.core.flow import count_within
 from raftimpl.core.raft import Raft, persisted
 from raftimpl.core.types import Role
-from raftproof.interpreter.calls import Interpreter
-from raftproof.interpreter.conversion import arbitrary, has_type, lifted, narrowed
-from raftproof.interpreter.operators import as_set, contains, equal
-from raftproof.interpreter.path import Effort, NoValueError, Place, UnsupportedError, for_all, path
-from raftproof.interpreter.sequences import count, greater, length, offset, truth
-from raftproof.interpreter.source import definition_of
-from raftproof.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.interpreter.values import ASCENDING, Items, Part, Record, Value, cases, kind
 from raftproof.prove.code.assumptions import any_input, any_raft, any_state, with_leadership
 from raftproof.prove.code.contract import SymbolicCall, require_contract
 from raftproof.prove.code.explanation import Explanation, answer_read, confirm_read
@@ -57,6 +49,14 @@ from raftproof.prove.code.spec_state import (
     configurations_are_valid,
     is_id,
 )
+from raftproof.prove.interpreter.calls import Interpreter
+from raftproof.prove.interpreter.conversion import arbitrary, has_type, lifted, narrowed
+from raftproof.prove.interpreter.operators import as_set, contains, equal
+from raftproof.prove.interpreter.path import Effort, NoValueError, Place, UnsupportedError, for_all, path
+from raftproof.prove.interpreter.sequences import count, greater, length, offset, truth
+from raftproof.prove.interpreter.source import definition_of
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, as_z3, if_else, implies, negation
+from raftproof.prove.interpreter.values import ASCENDING, Items, Part, Record, Value, cases, kind
 
 MESSAGES: tuple[type, ...] = get_args(core.Message)
 

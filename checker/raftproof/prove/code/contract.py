@@ -9,15 +9,15 @@ from typing import NamedTuple
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_INT64
 from raftimpl.core.types import Membership, Role
-from raftproof.interpreter.operators import equal, is_subset
-from raftproof.interpreter.path import for_all, path
-from raftproof.interpreter.sequences import length, truth
-from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.interpreter.values import Items, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import OPTIONS, SENDER
 from raftproof.prove.code.outputs import each_item, has_output, sends, sent
 from raftproof.prove.code.relation import APPENDS, has_role, last_index, record
 from raftproof.prove.code.spec_state import SpecState, as_set, is_quorum
+from raftproof.prove.interpreter.operators import equal, is_subset
+from raftproof.prove.interpreter.path import for_all, path
+from raftproof.prove.interpreter.sequences import length, truth
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
+from raftproof.prove.interpreter.values import Items, Record, Set, cases, set_of
 
 
 class SymbolicCall(NamedTuple):

@@ -7,11 +7,6 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
-from raftproof.interpreter.operators import equal
-from raftproof.interpreter.path import choose, path
-from raftproof.interpreter.sequences import backwards, first, length, name_of, truth
-from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
-from raftproof.interpreter.values import Items, Part, Record, Set, cases, set_of
 from raftproof.prove.code.assumptions import RECEIVED, SENDER
 from raftproof.prove.code.outputs import sends, sent
 from raftproof.prove.code.relation import APPENDS, by_server, command, has_role, last_index
@@ -25,6 +20,11 @@ from raftproof.prove.code.spec_state import (
     as_set,
     is_valid,
 )
+from raftproof.prove.interpreter.operators import equal
+from raftproof.prove.interpreter.path import choose, path
+from raftproof.prove.interpreter.sequences import backwards, first, length, name_of, truth
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, negation
+from raftproof.prove.interpreter.values import Items, Part, Record, Set, cases, set_of
 from raftspec import raft
 
 NEW_CONFIGURATION = z3.Const("new_configuration", CONFIGURATION)

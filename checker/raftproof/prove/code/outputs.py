@@ -4,10 +4,10 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 
 from raftimpl.core import types as core
-from raftproof.interpreter.path import path
-from raftproof.interpreter.sequences import exists
-from raftproof.interpreter.terms import Term, all_of, as_z3
-from raftproof.interpreter.values import Items, Part, Record, cases
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.sequences import exists
+from raftproof.prove.interpreter.terms import Term, all_of, as_z3
+from raftproof.prove.interpreter.values import Items, Part, Record, cases
 
 
 def of_class(parts: list[Part], cls: type) -> list[Part]:

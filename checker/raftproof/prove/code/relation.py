@@ -11,12 +11,12 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.types import Role
-from raftproof.interpreter.operators import equal
-from raftproof.interpreter.path import for_all
-from raftproof.interpreter.sequences import exists, length
-from raftproof.interpreter.terms import BOOL, INT, Term, all_of, any_of, as_z3, if_else, implies, negation
-from raftproof.interpreter.values import Bytes, Items, Record, Value, as_range, kind, merged, ranged
 from raftproof.prove.code.spec_state import ENTRY, GREATEST_ID, READ_OF, SpecState, configuration, is_id
+from raftproof.prove.interpreter.operators import equal
+from raftproof.prove.interpreter.path import for_all
+from raftproof.prove.interpreter.sequences import exists, length
+from raftproof.prove.interpreter.terms import BOOL, INT, Term, all_of, any_of, as_z3, if_else, implies, negation
+from raftproof.prove.interpreter.values import Bytes, Items, Record, Value, as_range, kind, merged, ranged
 from raftspec import raft
 
 Conditions = Iterator[tuple[str, Term]]

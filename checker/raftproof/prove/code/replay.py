@@ -14,19 +14,19 @@ import z3
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft, persisted
-from raftproof.interpreter.conversion import lifted
-from raftproof.interpreter.examples import Example, Search, TooLargeError, small_numbers
-from raftproof.interpreter.operators import equal
-from raftproof.interpreter.path import Effort, Goal, Place, path
-from raftproof.interpreter.sequences import length, truth
-from raftproof.interpreter.terms import Term, all_of, any_of, implies, negation
-from raftproof.interpreter.values import Record, cases, kind
 from raftproof.prove.code import lemmas
 from raftproof.prove.code.assumptions import OPTIONS, RECEIVED, SENDER, made_with
 from raftproof.prove.code.conditions import SymbolicStep
 from raftproof.prove.code.explanation import NEW_CONFIGURATION
 from raftproof.prove.code.relation import IS_NO_OP
 from raftproof.prove.code.spec_state import FIRST, READ_OF, SERVER, SpecState, configuration
+from raftproof.prove.interpreter.conversion import lifted
+from raftproof.prove.interpreter.examples import Example, Search, TooLargeError, small_numbers
+from raftproof.prove.interpreter.operators import equal
+from raftproof.prove.interpreter.path import Effort, Goal, Place, path
+from raftproof.prove.interpreter.sequences import length, truth
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, implies, negation
+from raftproof.prove.interpreter.values import Record, cases, kind
 
 
 class Size(NamedTuple):

@@ -12,10 +12,11 @@ import z3
 
 from raftimpl.core import types as core
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftproof.interpreter.operators import equal
-from raftproof.interpreter.path import choose, for_all, path
-from raftproof.interpreter.sequences import cardinality, exists, truth
-from raftproof.interpreter.terms import (
+from raftproof.prove.code.lemmas import EXTENDED, NO_ROUND_YET, greatest_id
+from raftproof.prove.interpreter.operators import equal
+from raftproof.prove.interpreter.path import choose, for_all, path
+from raftproof.prove.interpreter.sequences import cardinality, exists, truth
+from raftproof.prove.interpreter.terms import (
     BOOL,
     FINITE_SET,
     HAS,
@@ -28,8 +29,7 @@ from raftproof.interpreter.terms import (
     implies,
     negation,
 )
-from raftproof.interpreter.values import Record, Set, Value, cases, merged, set_named, set_of
-from raftproof.prove.code.lemmas import EXTENDED, NO_ROUND_YET, greatest_id
+from raftproof.prove.interpreter.values import Record, Set, Value, cases, merged, set_named, set_of
 from raftproof.prove.safety.symbolic import Scope, State, Symbolic
 from raftspec import raft
 from raftspec.logic import BOOLEAN, Action, Expression, Function, Sort, Variable

@@ -12,12 +12,12 @@ from typing import Any, NamedTuple, get_args
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.files import write_file
-from raftproof.interpreter import smtlib
-from raftproof.interpreter.path import Effort, Goal, Place, TooComplexError, UnsupportedError, path
 from raftproof.prove.code import argument, conditions
 from raftproof.prove.code.argument import ProofPart
 from raftproof.prove.code.conditions import SymbolicStep
 from raftproof.prove.code.replay import Refutation, agrees_with_cpython, refutation
+from raftproof.prove.interpreter import smtlib
+from raftproof.prove.interpreter.path import Effort, Goal, Place, TooComplexError, UnsupportedError, path
 from raftproof.prove.results import Outcome, verdict_of
 from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict

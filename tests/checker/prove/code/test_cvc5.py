@@ -10,9 +10,9 @@ import pytest
 import z3
 
 from raftimpl.core.raft import Raft
-from raftproof.interpreter import smtlib
 from raftproof.prove import CodeOptions
 from raftproof.prove.code.theorems import THEOREMS, prove_theorem
+from raftproof.prove.interpreter import smtlib
 
 RLIMIT = 100_000
 """cvc5's resource units for a query."""

@@ -8,15 +8,15 @@ import pytest
 from raftimpl.core import raft
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Persist, ServerState
-from raftproof.interpreter.operators import is_subset
-from raftproof.interpreter.path import path
-from raftproof.interpreter.sequences import cardinality
-from raftproof.interpreter.terms import all_of
 from raftproof.prove import CodeOptions, prove_code
 from raftproof.prove.code import argument, spec_state
 from raftproof.prove.code.assumptions import OPTIONS, made_with
 from raftproof.prove.code.conditions import QUESTIONS
 from raftproof.prove.code.theorems import CodeOutcome, prove_theorem
+from raftproof.prove.interpreter.operators import is_subset
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.sequences import cardinality
+from raftproof.prove.interpreter.terms import all_of
 from raftproof.raft.mutants import MUTANTS
 from tests.checker.prove.code.wrong_rules import WRONG
 from tests.conftest import ROOT
@@ -135,7 +135,7 @@ def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
 
 def test_a_comparison_needs_examples(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftproof.prove.code.replay.SIZES", ())
-    monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())
+    monkeypatch.setattr("raftproof.prove.interpreter.path.ATTEMPTS", ())
     assert "no small example" in result_of(Raft, "CheckQuorum", compare=True).outcome.detail
 
 
@@ -204,6 +204,6 @@ def test_other_servers_need_election_safety(monkeypatch: pytest.MonkeyPatch) -> 
 
 
 def test_the_assumptions_of_the_argument_are_consistent(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())
+    monkeypatch.setattr("raftproof.prove.interpreter.path.ATTEMPTS", ())
     for part in (argument.quorums_intersect, argument.every_step_refines, *argument.safety_parts()):
         assert {path.proves(False) for _ in path.explore(part)} == {False}

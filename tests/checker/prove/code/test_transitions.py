@@ -9,11 +9,11 @@ import pytest
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof import check
-from raftproof.interpreter.calls import Interpreter
-from raftproof.interpreter.conversion import lifted
-from raftproof.interpreter.examples import Search
-from raftproof.interpreter.path import path
-from raftproof.interpreter.values import Record
+from raftproof.prove.interpreter.calls import Interpreter
+from raftproof.prove.interpreter.conversion import lifted
+from raftproof.prove.interpreter.examples import Search
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.values import Record
 from raftproof.raft import Bounds, raft_system
 from tests.conftest import cases
 
@@ -51,7 +51,7 @@ def assert_same_result(rules: Raft, state: core.ServerState, input: core.Input) 
     ],
 )
 def test_transitions_of_each_kind(bounds: Bounds, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())
+    monkeypatch.setattr("raftproof.prove.interpreter.path.ATTEMPTS", ())
     Recording.steps.clear()
     check(raft_system(bounds, Recording), [], mode="reference", max_states=5_000)
     by_kind = defaultdict(list)

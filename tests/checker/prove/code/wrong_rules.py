@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import *
-from raftproof.interpreter.values import UNASSIGNED
+from raftproof.prove.interpreter.values import UNASSIGNED
 
 WRONG = {}
 

@@ -8,11 +8,11 @@ from typing import Any, get_args, get_origin, get_type_hints
 
 import msgspec
 
-from raftproof.interpreter.path import UnsupportedError, path
-from raftproof.interpreter.sequences import exists
-from raftproof.interpreter.source import METACLASSES, class_member, is_constant, require_plain
-from raftproof.interpreter.terms import BOOL, FINITE_SET, Term, all_of, any_of, if_else, implies, negation
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter.path import UnsupportedError, path
+from raftproof.prove.interpreter.sequences import exists
+from raftproof.prove.interpreter.source import METACLASSES, class_member, is_constant, require_plain
+from raftproof.prove.interpreter.terms import BOOL, FINITE_SET, Term, all_of, any_of, if_else, implies, negation
+from raftproof.prove.interpreter.values import (
     UNASSIGNED,
     Bytes,
     Case,

@@ -11,9 +11,9 @@ from typing import Any
 
 import msgspec
 
-from raftproof.interpreter.path import UnsupportedError, path
-from raftproof.interpreter.sequences import as_sequence, best, by_position, exists, greater, offset, truth
-from raftproof.interpreter.terms import (
+from raftproof.prove.interpreter.path import UnsupportedError, path
+from raftproof.prove.interpreter.sequences import as_sequence, best, by_position, exists, greater, offset, truth
+from raftproof.prove.interpreter.terms import (
     HOLE,
     Term,
     all_of,
@@ -25,7 +25,7 @@ from raftproof.interpreter.terms import (
     negation,
     simplified,
 )
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter.values import (
     ASCENDING,
     Bytes,
     Items,

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 
 import z3
 
-from raftproof.interpreter.path import Query
-from raftproof.interpreter.terms import is_same
+from raftproof.prove.interpreter.path import Query
+from raftproof.prove.interpreter.terms import is_same
 
 
 def script(paths: Sequence[Sequence[Query]]) -> str:

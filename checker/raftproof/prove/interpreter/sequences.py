@@ -6,8 +6,8 @@ from enum import Enum
 
 import z3
 
-from raftproof.interpreter.path import Choice, Definition, UnsupportedError, choose, for_all, path
-from raftproof.interpreter.terms import (
+from raftproof.prove.interpreter.path import Choice, Definition, UnsupportedError, choose, for_all, path
+from raftproof.prove.interpreter.terms import (
     CARDINALITY,
     FINITE_SET,
     HAS,
@@ -25,7 +25,7 @@ from raftproof.interpreter.terms import (
     simplified,
     substitute,
 )
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter.values import (
     ASCENDING,
     DESCENDING,
     UNORDERED,

@@ -18,9 +18,9 @@ from typing import Any
 
 import msgspec
 
-from raftproof.interpreter.operators import as_set, compared, computed, equal, integer, is_subset
-from raftproof.interpreter.path import Choice, Definition, UnsupportedError, path
-from raftproof.interpreter.sequences import (
+from raftproof.prove.interpreter.operators import as_set, compared, computed, equal, integer, is_subset
+from raftproof.prove.interpreter.path import Choice, Definition, UnsupportedError, path
+from raftproof.prove.interpreter.sequences import (
     as_sequence,
     backwards,
     before,
@@ -38,9 +38,9 @@ from raftproof.interpreter.sequences import (
     total,
     truth,
 )
-from raftproof.interpreter.source import METACLASSES
-from raftproof.interpreter.terms import INT, Term, all_of, any_of, if_else, implies, is_same, negation, simplified
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter.source import METACLASSES
+from raftproof.prove.interpreter.terms import INT, Term, all_of, any_of, if_else, implies, is_same, negation, simplified
+from raftproof.prove.interpreter.values import (
     ASCENDING,
     DESCENDING,
     UNORDERED,

@@ -10,15 +10,23 @@ from dataclasses import replace
 from types import GeneratorType
 from typing import NamedTuple
 
-from raftproof.interpreter import loops
-from raftproof.interpreter.built_ins import is_instance, range_of
-from raftproof.interpreter.expressions import Evaluator, Variables, can_unpack, captured_names, eager, is_lazy, unpacked
-from raftproof.interpreter.operators import as_set, computed, equal, identical, integer
-from raftproof.interpreter.path import Choice, Place, UnsupportedError, path
-from raftproof.interpreter.sequences import before, first_position, greater, lesser, with_item
-from raftproof.interpreter.source import bound_names, definition_of, inside
-from raftproof.interpreter.terms import Term, all_of, any_of
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter import loops
+from raftproof.prove.interpreter.built_ins import is_instance, range_of
+from raftproof.prove.interpreter.expressions import (
+    Evaluator,
+    Variables,
+    can_unpack,
+    captured_names,
+    eager,
+    is_lazy,
+    unpacked,
+)
+from raftproof.prove.interpreter.operators import as_set, computed, equal, identical, integer
+from raftproof.prove.interpreter.path import Choice, Place, UnsupportedError, path
+from raftproof.prove.interpreter.sequences import before, first_position, greater, lesser, with_item
+from raftproof.prove.interpreter.source import bound_names, definition_of, inside
+from raftproof.prove.interpreter.terms import Term, all_of, any_of
+from raftproof.prove.interpreter.values import (
     UNASSIGNED,
     Items,
     Part,

@@ -12,13 +12,13 @@ from typing import Any
 
 import msgspec
 
-from raftproof.interpreter.built_ins import CALLBACKS, FILTERS, FUNCTIONS, METHODS, replaced, type_of
-from raftproof.interpreter.conversion import field_names, lifted
-from raftproof.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
-from raftproof.interpreter.path import Place, TooComplexError, UnsupportedError, path
-from raftproof.interpreter.source import binds, class_member, definition_of, global_value, inside, require_plain
-from raftproof.interpreter.statements import Frame
-from raftproof.interpreter.values import Record, Union, Value, explicit, kind_name, split
+from raftproof.prove.interpreter.built_ins import CALLBACKS, FILTERS, FUNCTIONS, METHODS, replaced, type_of
+from raftproof.prove.interpreter.conversion import field_names, lifted
+from raftproof.prove.interpreter.expressions import SUPER, Callee, Closure, Super, Variables, eager
+from raftproof.prove.interpreter.path import Place, TooComplexError, UnsupportedError, path
+from raftproof.prove.interpreter.source import binds, class_member, definition_of, global_value, inside, require_plain
+from raftproof.prove.interpreter.statements import Frame
+from raftproof.prove.interpreter.values import Record, Union, Value, explicit, kind_name, split
 
 MAX_CALL_DEPTH = 30
 

@@ -13,8 +13,8 @@ from typing import Any, NamedTuple
 
 import z3
 
-from raftproof.interpreter.path import NoValueError, UnsupportedError, path
-from raftproof.interpreter.terms import HAS, Term, all_of, if_else, negation, simplified, substitute
+from raftproof.prove.interpreter.path import NoValueError, UnsupportedError, path
+from raftproof.prove.interpreter.terms import HAS, Term, all_of, if_else, negation, simplified, substitute
 
 Value = Any
 

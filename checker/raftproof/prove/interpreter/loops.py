@@ -14,13 +14,13 @@ from dataclasses import replace
 from functools import cache
 from typing import Any, NamedTuple
 
-from raftproof.interpreter.conversion import natural
-from raftproof.interpreter.operators import computed
-from raftproof.interpreter.path import Choice, UnsupportedError, for_all, path
-from raftproof.interpreter.sequences import backwards, exists, first, total
-from raftproof.interpreter.source import NAMING_NODES, Function, binds, bound_names, inside
-from raftproof.interpreter.terms import Term, all_of, any_of, if_else, implies, substitute
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter.conversion import natural
+from raftproof.prove.interpreter.operators import computed
+from raftproof.prove.interpreter.path import Choice, UnsupportedError, for_all, path
+from raftproof.prove.interpreter.sequences import backwards, exists, first, total
+from raftproof.prove.interpreter.source import NAMING_NODES, Function, binds, bound_names, inside
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, if_else, implies, substitute
+from raftproof.prove.interpreter.values import (
     ASCENDING,
     UNASSIGNED,
     UNORDERED,

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from raftproof.interpreter.path import Place, UnsupportedError, path
+from raftproof.prove.interpreter.path import Place, UnsupportedError, path
 
 Function = ast.FunctionDef | ast.Lambda
 

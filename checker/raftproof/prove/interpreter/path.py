@@ -12,7 +12,7 @@ from typing import Any, Literal, NamedTuple, NoReturn
 
 import z3
 
-from raftproof.interpreter.terms import (
+from raftproof.prove.interpreter.terms import (
     BOOL,
     CARDINALITY,
     FINITE_SET,

@@ -8,15 +8,15 @@ from functools import cache
 from types import FunctionType, GeneratorType, GenericAlias
 from typing import Any, Protocol
 
-from raftproof.interpreter.built_ins import as_arguments, as_key, looked_up
-from raftproof.interpreter.conversion import lifted
-from raftproof.interpreter.loops import assigned_value
-from raftproof.interpreter.operators import as_set, compared, computed
-from raftproof.interpreter.path import UnsupportedError, path
-from raftproof.interpreter.sequences import as_sequence, backwards, item_at, length, sliced, truth
-from raftproof.interpreter.source import Function, bindings, bound_names, definition_of, global_value, inside
-from raftproof.interpreter.terms import Term, negation
-from raftproof.interpreter.values import (
+from raftproof.prove.interpreter.built_ins import as_arguments, as_key, looked_up
+from raftproof.prove.interpreter.conversion import lifted
+from raftproof.prove.interpreter.loops import assigned_value
+from raftproof.prove.interpreter.operators import as_set, compared, computed
+from raftproof.prove.interpreter.path import UnsupportedError, path
+from raftproof.prove.interpreter.sequences import as_sequence, backwards, item_at, length, sliced, truth
+from raftproof.prove.interpreter.source import Function, bindings, bound_names, definition_of, global_value, inside
+from raftproof.prove.interpreter.terms import Term, negation
+from raftproof.prove.interpreter.values import (
     Items,
     Part,
     Record,

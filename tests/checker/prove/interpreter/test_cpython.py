@@ -14,13 +14,13 @@ import z3
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof.interpreter.calls import Interpreter
-from raftproof.interpreter.conversion import arbitrary, class_of
-from raftproof.interpreter.examples import Search
-from raftproof.interpreter.path import path
-from raftproof.interpreter.terms import Term, all_of, any_of, negation
-from raftproof.interpreter.values import Bytes, Items, Record, Set, Union, Value, ranged
-from tests.checker.interpreter import refused, samples
+from raftproof.prove.interpreter.calls import Interpreter
+from raftproof.prove.interpreter.conversion import arbitrary, class_of
+from raftproof.prove.interpreter.examples import Search
+from raftproof.prove.interpreter.path import path
+from raftproof.prove.interpreter.terms import Term, all_of, any_of, negation
+from raftproof.prove.interpreter.values import Bytes, Items, Record, Set, Union, Value, ranged
+from tests.checker.prove.interpreter import refused, samples
 from tests.conftest import cases
 
 UNIVERSE = range(-3, 9)
@@ -111,7 +111,7 @@ def raises(function: Callable[..., Any], arguments: tuple[Any, ...]) -> bool:
 
 @pytest.fixture(autouse=True)
 def without_long_attempts(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("raftproof.interpreter.path.ATTEMPTS", ())  # most goals here are false
+    monkeypatch.setattr("raftproof.prove.interpreter.path.ATTEMPTS", ())  # most goals here are false
 
 
 @pytest.mark.parametrize("function", functions_of(samples))

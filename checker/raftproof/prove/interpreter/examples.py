@@ -10,9 +10,20 @@ from typing import Any
 
 import z3
 
-from raftproof.interpreter.path import answer_of, assert_all, path
-from raftproof.interpreter.terms import BOOL, CARDINALITY, FINITE_SET, HAS, INT, Term, all_of, any_of, as_z3, if_else
-from raftproof.interpreter.values import DESCENDING, Bytes, Items, Part, Record, Set, Union, Value
+from raftproof.prove.interpreter.path import answer_of, assert_all, path
+from raftproof.prove.interpreter.terms import (
+    BOOL,
+    CARDINALITY,
+    FINITE_SET,
+    HAS,
+    INT,
+    Term,
+    all_of,
+    any_of,
+    as_z3,
+    if_else,
+)
+from raftproof.prove.interpreter.values import DESCENDING, Bytes, Items, Part, Record, Set, Union, Value
 
 RLIMIT = 8_000_000
 PREFERENCE_RLIMIT = 500_000
