@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from raftproof.torture.processes.launcher import launch
+from raftproof.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, Running
 

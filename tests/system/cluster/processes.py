@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import urlsplit
 
-from raftproof.torture.processes.launcher import Ports, ServerProcess, launch, start_cluster, wait_for_leader
+from raftproof.launcher import Ports, ServerProcess, launch, start_cluster, wait_for_leader
 from raftproof.torture.processes.ports import free_ports
 
 MAX_WAIT_S = 60.0

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from raftproof import launcher
 from raftproof.cli.main import main
-from raftproof.torture.processes import launcher
 from raftproof.torture.processes.ports import free_ports
 from tests.system.cluster.processes import MAX_WAIT_S, running
 

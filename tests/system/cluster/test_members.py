@@ -16,7 +16,7 @@ from raftimpl.node.limits import Limits
 from raftimpl.node.records import Member, MemberChange
 from raftimpl.node.transport.dialer import valid_urls
 from raftimpl.store.requests import Put
-from raftproof.torture.processes.launcher import launch
+from raftproof.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.simulated.server import moved
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError

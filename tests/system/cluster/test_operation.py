@@ -22,7 +22,7 @@ from raftimpl.server.config.options import ServerConfiguration, ServerOptions
 from raftimpl.store import errors
 from raftimpl.store.requests import Alarm, DeleteRange, LeaseGrant, Put, Txn
 from raftproof.cli.main import main
-from raftproof.torture.processes.launcher import launch
+from raftproof.launcher import launch
 from raftproof.torture.processes.ports import free_ports
 from tests.impl.node.driver.cluster import in_virtual_time, nodes
 from tests.impl.node.replicas import from_snapshot, new_replica

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from rich.console import Console
 from rich.live import Live
 
-from raftproof.torture.processes.launcher import ServerProcess
+from raftproof.launcher import ServerProcess
 
 STATUS_INTERVAL_S = 1.0
 

@@ -1,5 +1,5 @@
 """Real server processes on this machine.
 
-`launcher` starts a plain cluster. `cluster` is the one for torture: it has `proxies` between its servers and a `disk`
-for each, suffers `faults`, and is reached through the JSON `gateway`.
+The `cluster` has `proxies` between its servers and a `disk` for each, suffers `faults`, and is reached through the JSON
+`gateway`. `raftproof.launcher` starts a cluster without faults.
 """

@@ -23,11 +23,11 @@ from raftimpl.node.storage.wal import decode_position
 from raftimpl.server.config.options import configuration_of, options_of
 from raftimpl.server.process import EXIT_UNUSABLE
 from raftimpl.store.machine import StoreMachine
+from raftproof.launcher import local_url, server_options
 from raftproof.torture.checks import POLL_INTERVAL_S, Finding, poll_until_gone
 from raftproof.torture.nemesis import LEADER, Fault, FaultKinds, Link
 from raftproof.torture.processes.disk import ServerDisk
 from raftproof.torture.processes.gateway import Gateway
-from raftproof.torture.processes.launcher import local_url, server_options
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.processes.proxies import Proxy
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
