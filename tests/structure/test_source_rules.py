@@ -175,7 +175,7 @@ def test_folders_are_small() -> None:
 def test_a_server_loads_nothing_that_only_the_checkers_need() -> None:
     """It would cost every server of a cluster memory, and the time that others wait for it when it comes back."""
     code = (
-        "import sys; import raftproof.cli.commands.serve, raftimpl.server.process;"
+        "import sys; import raftproof.cli.serve, raftimpl.server.process;"
         "print(*sorted({'llvmlite', 'networkx', 'numba', 'numpy', 'z3'} & sys.modules.keys()))"
     )
     done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True)

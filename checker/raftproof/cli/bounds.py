@@ -1,6 +1,6 @@
 """The options for the bounds of a cluster, which `check`, `simulate` and `explorer` share.
 
-Typer reads options from the signature of a function. `with_bounds` adds them to a signature, so that four
+Typer reads options from the signature of a function. `with_bounds` adds them to a signature, so that three
 commands need not repeat them. Each has the name, the type and the default of a field of `Bounds`.
 """
 

@@ -15,48 +15,52 @@ class Command(NamedTuple):
     name: str
     """One word, or the name of a group and a word."""
     function: str
-    """MODULE.FUNCTION in `raftproof.cli.commands`."""
+    """MODULE.FUNCTION in `raftproof.cli`."""
     summary: str
 
     def load(self) -> Callable[..., int]:
-        module, _, name = self.function.partition(".")
-        function: Callable[..., int] = getattr(import_module(f"raftproof.cli.commands.{module}"), name)
+        module, _, name = self.function.rpartition(".")
+        function: Callable[..., int] = getattr(import_module(f"raftproof.cli.{module}"), name)
         return function
 
 
 USES = {
     "Check Raft, or your changes to its rules": (
-        Command("check", "check.check", "Explore every behaviour of small clusters"),
+        Command("check", "check.command.check", "Explore every behaviour of small clusters"),
         Command("simulate", "simulate.simulate", "Check random behaviours of a large cluster"),
-        Command("explorer", "explorer.explorer", "Step through a cluster, or a saved file, in the browser"),
-        Command("replay", "replay.replay", "Execute a saved counterexample again"),
-        Command("mutants", "mutants.mutants", "Check that the checker finds known bugs"),
-        Command("fault-tolerance", "fault_tolerance.fault_tolerance", "Count the failures that a cluster survives"),
+        Command("explorer", "explorer.command.explorer", "Step through a cluster, or a saved file, in the browser"),
+        Command("replay", "replay.command.replay", "Execute a saved counterexample again"),
+        Command("mutants", "mutants.command.mutants", "Check that the checker finds known bugs"),
+        Command(
+            "fault-tolerance", "fault_tolerance.command.fault_tolerance", "Count the failures that a cluster survives"
+        ),
     ),
     "Prove Raft for clusters of every size": (
-        Command("prove", "prove.prove", "Prove the specification and the code safe"),
+        Command("prove", "prove.command.prove", "Prove the specification and the code safe"),
         Command(
-            "prove quorum", "prove_quorum.prove_quorum", "Prove your quorums, or which failures your zones survive"
+            "prove quorum",
+            "prove_quorum.command.prove_quorum",
+            "Prove your quorums, or which failures your zones survive",
         ),
         Command("spec", "spec.spec", "Print the specification as text or TLA+"),
     ),
     "Judge another implementation": (
         Command(
-            "judge history", "judge_history.history", "Check that clients saw a linearizable or serializable store"
+            "judge history", "judge.history.history", "Check that clients saw a linearizable or serializable store"
         ),
-        Command("judge trace", "judge_trace.trace", "Check the recorded steps of a cluster against the specification"),
+        Command("judge trace", "judge.trace.trace", "Check the recorded steps of a cluster against the specification"),
         Command(
-            "judge lockstep", "judge_lockstep.lockstep", "Drive an implementation step by step, and judge each step"
+            "judge lockstep", "judge.lockstep.lockstep", "Drive an implementation step by step, and judge each step"
         ),
     ),
     "Run a key-value store with etcd's API": (
-        Command("cluster", "cluster.cluster", "Run a cluster on this machine"),
+        Command("cluster", "cluster.command.cluster", "Run a cluster on this machine"),
         Command("serve", "serve.serve", "Run one server of a cluster"),
-        Command("snapshot status", "storage.status", "Verify a backup"),
-        Command("snapshot restore", "storage.restore", "Create a server of a new cluster from a backup"),
-        Command("data inspect", "storage.inspect", "Find the damage in data folders, and tell what would be lost"),
-        Command("data salvage", "storage.salvage", "Copy the usable data of a damaged folder, for a new cluster"),
-        Command("torture", "torture.torture", "Run clusters under faults, and judge their behaviour"),
+        Command("snapshot status", "snapshot.command.status", "Verify a backup"),
+        Command("snapshot restore", "snapshot.command.restore", "Create a server of a new cluster from a backup"),
+        Command("data inspect", "data.command.inspect", "Find the damage in data folders, and tell what would be lost"),
+        Command("data salvage", "data.command.salvage", "Copy the usable data of a damaged folder, for a new cluster"),
+        Command("torture", "torture.command.torture", "Run clusters under faults, and judge their behaviour"),
     ),
 }
 """The commands, under the headings of the help."""

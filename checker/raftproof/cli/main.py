@@ -111,7 +111,7 @@ def find_command(group: str | None, word: str) -> Command:
 def run_command(command: Command, arguments: list[str]) -> int:
     parser = parser_of(command)
     if command.name == "serve":
-        from raftproof.cli.commands.serve import translate_arguments
+        from raftproof.cli.serve import translate_arguments
 
         arguments = translate_arguments(arguments)
     try:

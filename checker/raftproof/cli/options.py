@@ -9,6 +9,7 @@ from typing import Annotated, Any, NamedTuple, TypeVar
 
 import typer
 
+from raftimpl.core.types import RaftError
 from raftproof.errors import UsageError, missing_extra, unknown_name
 
 Name = TypeVar("Name", bound=str)
@@ -146,3 +147,11 @@ def importing_server() -> Iterator[None]:
         if str(error.name).startswith("raft"):  # a module of our own is missing: a bug
             raise
         raise missing_extra("a running server", "server") from error
+
+
+@contextmanager
+def server_errors_as_usage_errors() -> Iterator[None]:
+    try:
+        yield
+    except RaftError as error:
+        raise UsageError(str(error)) from error

@@ -9,7 +9,7 @@ from raftproof.cli.exits import EXIT_CODES
 from raftproof.files import write_file
 from raftproof.judgement import Judgement, document_of
 from raftproof.report import SCHEMA
-from raftproof.report.commands.json_text import json_text
+from raftproof.report.json_text import json_text
 from raftproof.version import __version__
 
 STDOUT = "-"

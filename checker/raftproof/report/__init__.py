@@ -2,7 +2,7 @@
 
 `narration` puts a behaviour into words, and `drawing` draws it. The other modules render these two: `steps_text` for
 the terminal and Mermaid, `document` as JSON and ITF, `svg` as a picture, `web` as a page. `text` has the verdict of a
-result, and `graph` exports state graphs. `commands` composes the whole report of each command.
+result, and `graph` exports state graphs. `raftproof.cli` composes the report of each command from these.
 """
 
 from raftproof.report.description import assert_holds, describe

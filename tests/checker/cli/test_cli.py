@@ -416,7 +416,7 @@ def test_an_internal_error_is_70_and_shows_where(
     def broken(*_: Any) -> None:
         raise RuntimeError("a bug")
 
-    monkeypatch.setattr("raftproof.cli.commands.check.raft_system", broken)
+    monkeypatch.setattr("raftproof.cli.check.command.raft_system", broken)
     code, _, err = run(SMALL, capsys)
     assert code == 70
     assert "RuntimeError: a bug" in err
@@ -583,7 +583,7 @@ def test_a_full_disk_is_one_line() -> None:
 def test_a_file_that_cannot_be_opened_is_named(
     monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    monkeypatch.setattr("raftproof.cli.commands.check.raft_system", lambda *_, **__: Path("/nowhere/x").read_text())
+    monkeypatch.setattr("raftproof.cli.check.command.raft_system", lambda *_, **__: Path("/nowhere/x").read_text())
     assert run(SMALL, capsys) == (2, "", "raftproof: /nowhere/x: No such file or directory\n")
 
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from raftimpl.core.types import Entry, Persist
+from raftproof.cli.data.report import FolderReport, best_of
 from raftproof.cli.main import main
-from raftproof.report.commands.data_folders import FolderReport, best_of
 from tests.impl.node.storage.folders import opened
 from tests.impl.node.test_api import Add, Cluster, with_cluster
 

@@ -178,12 +178,12 @@ def test_a_refuted_theorem(capsys: pytest.CaptureFixture[str], monkeypatch: pyte
         Outcome("Second", "Two.", "source", "refuted", 0.1, "indexes [0, 1]"),
         Outcome("Third", "Three.", "source", "inconclusive", 0.1),
     )
-    monkeypatch.setattr("raftproof.cli.commands.prove_quorum.prove_quorums", lambda: outcomes)
+    monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: outcomes)
     code, out, _ = run(["quorum"], capsys)
     assert code == 1
     assert out.splitlines()[-2] == "REFUTED: Second."
     assert "→ indexes [0, 1]" in out
-    monkeypatch.setattr("raftproof.cli.commands.prove_quorum.prove_quorums", lambda: (outcomes[0], outcomes[2]))
+    monkeypatch.setattr("raftproof.cli.prove_quorum.command.prove_quorums", lambda: (outcomes[0], outcomes[2]))
     code, out, _ = run(["quorum"], capsys)
     assert (code, out.splitlines()[-2]) == (3, "INCONCLUSIVE: not proved: Third.")
 
@@ -195,7 +195,7 @@ def test_cold_uses_no_stored_proofs(capsys: pytest.CaptureFixture[str], monkeypa
         seen.append(not known)
         return SimpleNamespace(outcomes=(Outcome("First", "One.", "source", "proved", 0.1),))
 
-    monkeypatch.setattr("raftproof.cli.commands.prove.prove_raft", prove_raft)
+    monkeypatch.setattr("raftproof.cli.prove.command.prove_raft", prove_raft)
     assert run(["raft", "--cold"], capsys)[0] == 0
     assert run(["raft"], capsys)[0] == 0
     assert seen == [True, False]

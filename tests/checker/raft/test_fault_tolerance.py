@@ -19,6 +19,7 @@ from raftimpl.core.types import (
 )
 from raftproof import System, always_step, check
 from raftproof.budget import Budget
+from raftproof.cli.fault_tolerance.report import example_lines, verdict_of, wrong_cells
 from raftproof.cli.main import main
 from raftproof.engine import Counterexample
 from raftproof.engine.covering.search import CoveringSearch
@@ -46,7 +47,6 @@ from raftproof.raft.properties.availability import (
     after_failures,
     reaches_goal,
 )
-from raftproof.report.commands.fault_tolerance import example_lines, verdict_of, wrong_cells
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
 

@@ -5,10 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from raftproof.cli.explorer.pages import library_page
 from raftproof.cli.main import main
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.raft import MUTANTS, Bounds
-from raftproof.report.commands.explorer import library_page
 from raftproof.report.web.goals import find
 from raftproof.report.web.library_explorer import LibraryExplorer
 from tests.checker.conformance.lockstep.adapters import COMMAND

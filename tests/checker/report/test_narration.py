@@ -8,12 +8,12 @@ import msgspec
 import pytest
 
 from raftproof import ModelError, Process, Send, Step, System, always, check, describe
+from raftproof.cli.check.suite import exploration_line
 from raftproof.cli.main import main
 from raftproof.oracle.steps import Message
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from raftproof.raft.properties.progress import MAX_ATTEMPTS, progress_property
 from raftproof.raft.suite import SUITE
-from raftproof.report.commands.suite import exploration_line
 from raftproof.report.counterexample_file import narrated, recorded
 from raftproof.report.narration.raft import RaftNarrator
 from raftproof.report.narration.sentences import message_text

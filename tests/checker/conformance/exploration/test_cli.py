@@ -21,7 +21,7 @@ PLAIN = Capabilities("plain", Network.UNORDERED, frozenset({"run"}))
 
 
 def test_a_suite_that_holds(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
-    monkeypatch.setattr("raftproof.cli.commands.check.SUITE", [each for each in SUITE if each.name == "one server"])
+    monkeypatch.setattr("raftproof.cli.check.command.SUITE", [each for each in SUITE if each.name == "one server"])
     assert main(["check", "--adapter", ADAPTER, "--workers", "1", "--json", "-"]) == 0
     out, err = capsys.readouterr()
     document = json.loads(out)

@@ -8,12 +8,12 @@ from msgspec.structs import replace
 
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
+from raftproof.cli.check.library import library_total
 from raftproof.conformance.lockstep.protocol import AdapterError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter, ReferenceServer
 from raftproof.engine.partitions import combined
 from raftproof.model import Network
 from raftproof.raft import Bounds
-from raftproof.report.commands.library import library_total
 from tests.checker.conformance.exploration.support import TINY, adapter_of, explored
 from tests.checker.conformance.exploration.test_reference import Idle
 from tests.checker.conformance.lockstep.adapters import Ask, Changed

@@ -1,0 +1,400 @@
+"""`raftproof check`: explore every behaviour of small clusters."""
+
+import sys
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import AbstractContextManager, nullcontext, redirect_stdout
+from dataclasses import asdict, dataclass, replace
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any, NamedTuple
+
+import typer
+
+from raftproof import engine
+from raftproof.budget import Limits, available_cores, default_memory
+from raftproof.cli import options as o
+from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.library import library_report, library_total
+from raftproof.cli.check.models import arcs_in, model_report
+from raftproof.cli.check.report import result_report
+from raftproof.cli.check.suite import exploration_documents, exploration_line, suite_as_commands, suite_title
+from raftproof.cli.exits import EXIT_CODES, SUCCESS
+from raftproof.cli.output import STDOUT, print_report, print_text, write_json
+from raftproof.cli.progress import progress_on_stderr
+from raftproof.conformance.exploration.api import LibraryCheck, property_names
+from raftproof.conformance.exploration.capabilities import capabilities_of_command, fitted_suite, require_capable
+from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S
+from raftproof.conformance.trace.conditions import allowed_conditions
+from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
+from raftproof.engine.partitions import Partition, PartitionedCheck
+from raftproof.errors import UsageError
+from raftproof.files import require_folder, require_writable, write_file
+from raftproof.model import Network, Property, System
+from raftproof.model.files import blaming, load_model
+from raftproof.raft.bounds import Bounds
+from raftproof.raft.coverage import DIFFERS
+from raftproof.raft.labels import RaftLabels
+from raftproof.raft.partitions import RaftCheck
+from raftproof.raft.properties import on_request, raft_properties
+from raftproof.raft.rules import code_of, variant_name, variant_named
+from raftproof.raft.selection import default_mode, select_explorations, select_properties, suite_property_names
+from raftproof.raft.suite import SUITE, Exploration, run_explorations, run_suite
+from raftproof.raft.suite_results import SuiteResults, collect_results
+from raftproof.raft.system import raft_system
+from raftproof.report import dot, graphml
+from raftproof.tasks import LocalTasks, Tasks, tasks_on
+from raftproof.wording import counted
+
+MAX_WORKERS = 1_000
+MAX_PARTITIONS = 1_000
+
+GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
+
+FOR_MODELS = {"model", "only", "mode", "symmetry", "workers", "json", "save", *asdict(Limits())}
+
+SEARCH = o.OptionGroup("Search")
+
+LIBRARY = o.OptionGroup("Another library")
+
+ADAPTER = LIBRARY.option("COMMAND", "Check the library behind this adapter; see docs/guides/check-library.md.")
+ALLOW = LIBRARY.option("CONDITION", "Go on after a step that differs from this unsafe condition. May be repeated.")
+TIMEOUT = LIBRARY.option("SECONDS", "Timeout for one response. Time without a CPU does not count. [default: 60]")
+
+CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
+MODE = SEARCH.option(
+    "MODE",
+    "covering: skip states that allow no more than another state (the default; only for duplicating networks). "
+    "exact: visit every state and find shortest counterexamples (the default for other networks). "
+    "merging: explore similar states together, and use covering if a property may be violated (the default for "
+    "the suite, --changes and --pre-vote). reference: the simplest algorithm, slow.",
+)
+SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
+MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into partitions to stay near this size, such as 8G.")
+WORKERS = o.PARALLEL.option("N", "Threads, or explorations at a time. [default: one for each core]")
+PARTITIONS = o.PARALLEL.option("N", "Divide the exploration into at least N partitions, if the bounds allow.")
+CHECKPOINT = o.PARALLEL.option("DIR", "Save finished partitions here, and skip those that are saved.")
+LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
+GRAPH = o.OUTPUT.option(
+    "FILE",
+    "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. Needs "
+    "--mode exact. The graph is complete even if a violation or a limit ends the exploration.",
+)
+
+
+@dataclass(frozen=True)
+class CheckOptions:
+    """The options that apply to the suite and to a single exploration."""
+
+    variant: str | None
+    only: Sequence[str]
+    mode: Mode | None
+    symmetry: bool
+    limits: Limits
+    workers: int | None
+    ray: str | None
+    json: str | None
+    save: Path | None
+
+    def __post_init__(self) -> None:
+        require_writable(self.json)
+        require_folder(self.save, "--save")
+
+    def tasks(self) -> AbstractContextManager[Tasks]:
+        o.require_range("--workers", self.workers, 1, MAX_WORKERS)
+        if self.ray is None:
+            return nullcontext(LocalTasks(self.workers or available_cores()))
+        if self.workers:
+            raise UsageError("--workers cannot be combined with --ray: give --ray local:WORKERS")
+        return tasks_on(self.ray)
+
+
+class GraphOptions(NamedTuple):
+    """The values of --graph and --graph-max-states."""
+
+    file: Path
+    max_states: int
+
+
+@with_bounds({"entries": 2, "crashes": 2})
+def check(
+    context: typer.Context,
+    model: o.ModelArgument = None,
+    candidates: o.CandidatesOption = None,
+    cut: Annotated[str | None, CUT] = None,
+    rules: o.RulesOption = None,
+    mutant: o.MutantOption = None,
+    adapter: Annotated[str | None, ADAPTER] = None,
+    allow: Annotated[list[str] | None, ALLOW] = None,
+    timeout: Annotated[float | None, TIMEOUT] = None,
+    only: o.PropertyOption = None,
+    mode: Annotated[str | None, MODE] = None,
+    symmetry: Annotated[bool, SYMMETRY] = True,
+    max_states: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of states.")] = None,
+    max_depth: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of steps.")] = None,
+    max_seconds: o.MaxSecondsOption = None,
+    max_memory: Annotated[str | None, MAX_MEMORY] = None,
+    workers: Annotated[int | None, WORKERS] = None,
+    partitions: Annotated[int | None, PARTITIONS] = None,
+    checkpoint: Annotated[Path | None, CHECKPOINT] = None,
+    ray: o.RayOption = None,
+    list_only: Annotated[bool, LIST] = False,
+    json: o.JsonOption = None,
+    save: o.SaveOption = None,
+    graph: Annotated[Path | None, GRAPH] = None,
+    graph_max_states: Annotated[int, o.OUTPUT.option("N", "Refuse to write a graph with more states.")] = 2_000,
+    **bound_options: Any,
+) -> int:
+    """Check Raft's properties in every behaviour of small clusters.
+
+    Without bounds, a suite of explorations runs on all cores. Together they execute every rule of the implementation:
+    elections, replication, crashes, snapshots, reads, members, transfers, and progress.
+
+    Any bound, such as --servers, selects one exploration; the other bounds then have their defaults. Within the bounds,
+    every order of timeouts, requests, deliveries, losses, duplications and crashes is explored. The report names the
+    bounds, and the rules that never ran. Progress and Availability are then checked only with --property.
+
+    With --adapter, the same explorations run on another library, in any language, within its adapter's capabilities.
+    With MODEL, a model of your own is explored instead of Raft.
+
+    Exit codes:
+      0  holds
+      1  violated: the report has a counterexample
+      2  invalid options
+      3  inconclusive: a limit was reached, or Ctrl-C
+      4  vacuous: a situation that should occur never did, or no step of changed rules differs
+
+    Examples:
+      raftproof check
+      raftproof check --rules my_rules:MyRaft
+      raftproof check --adapter ./adapter
+      raftproof check examples/peterson.py
+      raftproof check --mutant vote-for-whoever-asks-first --property leader-completeness --save found
+      raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
+      raftproof check --servers 2 --network fifo
+      raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
+      raftproof check --servers 2 --terms 1 --mode exact --graph states.dot
+      raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint partitions
+    """
+    bounds = parse_bounds(bound_options, candidates=o.parse_candidates(candidates), cut=o.parse_cut(cut))
+    variant = variant_name(mutant, rules)
+    variant_named(variant)  # refuse an unknown mutant before any worker starts
+    options = CheckOptions(
+        variant=variant,
+        only=only or (),
+        mode=o.one_of("mode", mode, MODES) if mode else None,
+        symmetry=symmetry,
+        limits=Limits(max_states, max_depth, max_seconds, o.parse_memory(max_memory)),
+        workers=workers,
+        ray=ray,
+        json=json,
+        save=save,
+    )
+    if model is not None:
+        return check_model(context, model, options)
+    of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray}
+    of_one = {"--graph": graph, "--partitions": partitions, "--checkpoint": checkpoint}
+    if adapter is not None:
+        refuse_given(of_our_own | of_one, "cannot be combined with --adapter")
+        library = library_check(adapter, allow, timeout, options)
+        return check_library(library, bounds if has_bounds(context) else None, options, list_only)
+    refuse_given({"--allow": allow, "--timeout": timeout}, "is for another library: give --adapter")
+    if list_only:
+        typer.echo(suite_as_commands(select_explorations(suite_property_names(options.only))))
+        return SUCCESS
+    if has_bounds(context):
+        graph_options = GraphOptions(graph, graph_max_states) if graph else None
+        return check_bounds(bounds, options, partitions, checkpoint, graph_options)
+    refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
+    return check_suite(options)
+
+
+def check_model(context: typer.Context, argument: str, options: CheckOptions) -> int:
+    """Explore a model of the user, and print the result; return the exit code."""
+    o.require_range("--workers", options.workers, 1, MAX_WORKERS)
+    refuse_for_model(context, FOR_MODELS)
+    model = load_model(argument)
+    limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
+    with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("check") as progress:
+        result = engine.check(
+            model.system,
+            select_properties(model.properties, options.only),
+            mode=options.mode,
+            symmetry=options.symmetry,
+            workers=options.workers,
+            progress=progress,
+            trace_arcs=partial(arcs_in, model),
+            **asdict(limits),
+        )
+    report = model_report(model, result, options.save)
+    print_report(report, options.json)
+    return EXIT_CODES[result.verdict]
+
+
+def library_mode(network: Network) -> Mode:
+    return "merging" if network is Network.DUPLICATING else "exact"
+
+
+def refuse_given(options: Mapping[str, object], reason: str) -> None:
+    for option, value in options.items():
+        if value is not None:
+            raise UsageError(f"{option} {reason}")
+
+
+def check_suite(options: CheckOptions) -> int:
+    """Print the explorations of the suite as they end, then the verdict; return the exit code."""
+    only = suite_property_names(options.only)
+    suite = select_explorations(only)
+    mode = options.mode or "merging"
+
+    def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
+        return run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
+
+    results = watch_suite(suite, run, options)
+    report = result_report(results.overall, results.violated_bounds, options.variant, options.save)
+    write_json({**report.document, "explorations": exploration_documents(results)}, options.json)
+    print_text(report.text, options.json)
+    return EXIT_CODES[results.overall.verdict]
+
+
+def watch_suite(
+    suite: Sequence[Exploration],
+    run: Callable[[Tasks], Iterator[tuple[Exploration, Result | None]]],
+    options: CheckOptions,
+) -> SuiteResults:
+    """Run a suite, and print its explorations as they end."""
+    echo = partial(typer.echo, err=options.json == STDOUT)
+    with options.tasks() as tasks:
+        echo(suite_title(suite))
+        results = collect_results(
+            suite, run(tasks), lambda exploration, result: echo(exploration_line(exploration, result))
+        )
+    echo()
+    return results
+
+
+def library_check(
+    command: str, allow: Sequence[str] | None, timeout: float | None, options: CheckOptions
+) -> LibraryCheck:
+    """Return the parts of a library's explorations that do not depend on their bounds."""
+    allowed = tuple(allowed_conditions(allow or ()))
+    seconds = RESPONSE_TIMEOUT_S if timeout is None else timeout
+    return LibraryCheck(
+        command, Bounds(), property_names(Bounds(), options.only), "merging", options.symmetry, allowed, seconds
+    )
+
+
+def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOptions, list_only: bool) -> int:
+    """Explore a library within bounds, or by the suite, and print the result; return the exit code."""
+    capabilities = capabilities_of_command(library.command, library.timeout)
+    suite = fitted_suite(SUITE, capabilities)
+    if list_only:
+        typer.echo(
+            suite_as_commands(suite.explorations, ["--adapter", library.command], library_mode(capabilities.network))
+        )
+        return SUCCESS
+
+    def problem_within(bounds: Bounds, witnesses: Collection[str] | None) -> LibraryCheck:
+        mode = options.mode or library_mode(bounds.network)
+        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, witnesses), mode=mode)
+
+    def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
+        return run_explorations(
+            suite.explorations, tasks, lambda part: problem_within(part.bounds, part.witnesses), options.limits
+        )
+
+    if bounds is None:
+        results = watch_suite(suite.explorations, run, options)
+        result = library_total(results.overall, results.by_name)
+        report = library_report(result, results.violated_bounds, capabilities, suite, library.command, options.save)
+        report.document["explorations"] = exploration_documents(results)
+    else:
+        require_capable(capabilities, bounds)
+        with progress_on_stderr("check") as progress:
+            result = problem_within(bounds, None).check(progress=progress, **asdict(options.limits))
+        report = library_report(result, bounds, capabilities, None, library.command, options.save)
+    print_report(report, options.json)
+    return EXIT_CODES[result.verdict]
+
+
+def check_bounds(
+    bounds: Bounds, options: CheckOptions, partitions: int | None, checkpoint: Path | None, graph: GraphOptions | None
+) -> int:
+    """Run one exploration, and print its result; return the exit code."""
+    rules = variant_named(options.variant)
+    available = list(raft_properties(bounds))
+    if options.only:
+        available += on_request(bounds, rules)
+    properties = select_properties(available, options.only)
+    names = [each.name for each in properties]
+    if options.variant:
+        names.append(DIFFERS)
+    mode = options.mode or default_mode(bounds)
+    if graph:
+        require_graph(graph, mode)
+    system = raft_system(bounds, rules)
+    # The graph comes first: if it is too large, the user need not wait for the exploration to learn that.
+    graph_line = save_graph(graph, system, properties, options.symmetry) if graph else None
+
+    problem = CheckWithProgress(bounds, options.variant, tuple(names), mode, options.symmetry, code_of(options.variant))
+    if any(value is not None for value in (options.limits.max_memory, options.ray, partitions, checkpoint)):
+        result = explore_in_partitions(problem, options, partitions, checkpoint)
+    else:
+        with progress_on_stderr("check") as progress:
+            result = problem.check((), workers=options.workers, progress=progress, **asdict(options.limits))
+    report = result_report(result, bounds, options.variant, options.save)
+    print_report(report, options.json)
+    if graph_line:
+        print_text(f"\n{graph_line}", options.json)
+    return EXIT_CODES[result.verdict]
+
+
+class CheckWithProgress(RaftCheck):
+    """A check whose partitions report their progress from their own processes."""
+
+    def check(self, partition: Partition, **options: Any) -> Result:
+        with progress_on_stderr(f"check ({self.name(partition)})", may_redraw=False) as progress:
+            options.setdefault("progress", progress)
+            return super().check(partition, **options)
+
+
+def explore_in_partitions(
+    problem: RaftCheck, options: CheckOptions, partitions: int | None, checkpoint: Path | None
+) -> Result:
+    o.require_range("--partitions", partitions, 1, MAX_PARTITIONS)
+    require_folder(checkpoint, "--checkpoint")
+    if partitions is None:  # a single partition would leave nothing to resume or to distribute
+        partitions = 2 if checkpoint or options.ray else 1
+    limits = options.limits
+    with options.tasks() as tasks:
+        if limits.max_memory is None and tasks.shares_memory:
+            limits = replace(limits, max_memory=default_memory())
+        return PartitionedCheck(problem, tasks, limits, checkpoint, print_note).run(partitions)
+
+
+def print_note(text: str) -> None:
+    typer.echo(f"check: {text}", err=True)
+
+
+def require_graph(graph: GraphOptions, mode: Mode) -> None:
+    """Raise UsageError if a graph cannot be made in this mode, or not written to the file."""
+    if graph.file.suffix.lower() not in GRAPH_WRITERS:
+        raise UsageError(f"invalid --graph {graph.file}: expected a name that ends in {', '.join(GRAPH_WRITERS)}")
+    if mode != "exact":
+        raise UsageError(f"--graph needs --mode exact, which visits every state and transition; this is {mode} mode")
+    o.require_range("--graph-max-states", graph.max_states, 1)
+    require_writable(graph.file)
+
+
+def save_graph(options: GraphOptions, system: System, properties: Sequence[Property], symmetry: bool) -> str:
+    """Write the state graph; return a line about it. Raises UsageError if it has too many states."""
+    try:
+        with progress_on_stderr("check") as progress:
+            graph = state_graph(system, properties, symmetry=symmetry, max_states=options.max_states, progress=progress)
+    except TooManyStatesError as error:
+        raise UsageError(
+            f"the graph may have {counted(options.max_states, 'state')}, but there are more, {error.states:,} so far: "
+            "allow more with --graph-max-states, or choose smaller bounds"
+        ) from error
+    write_file(options.file, GRAPH_WRITERS[options.file.suffix.lower()](graph, RaftLabels()))
+    size = f"{counted(len(graph), 'state')}, {counted(graph.number_of_edges(), 'transition')}"
+    return f"The state graph is in {options.file}: {size}."

@@ -1,0 +1,69 @@
+"""`raftproof cluster`: run a whole cluster on this machine."""
+
+import signal
+import sys
+from pathlib import Path
+from typing import Annotated
+
+from raftimpl.core.raft import MAX_SERVERS
+from raftproof.cli import options as o
+from raftproof.cli.exits import INTERNAL_ERROR, SUCCESS, USAGE_ERROR
+from raftproof.errors import UsageError
+
+MAX_PORT = 65535
+
+CLUSTER = o.OptionGroup("Cluster")
+
+DATA_DIR = CLUSTER.option("DIR", "Folder for the data and the logs. [default: a temporary one]")
+
+
+def cluster(
+    servers: Annotated[int, CLUSTER.option("N", "Number of servers.")] = 3,
+    data_dir: Annotated[Path | None, DATA_DIR] = None,
+    client_port: Annotated[int, CLUSTER.option("PORT", "Port of the first server for clients.")] = 2379,
+    peer_port: Annotated[int, CLUSTER.option("PORT", "Port of the first server for other servers.")] = 2380,
+    port_spacing: Annotated[int, CLUSTER.option("N", "Difference between the ports of two servers.")] = 10_000,
+) -> int:
+    """Run a cluster on this machine until Ctrl-C.
+
+    It prints how to connect to the cluster. Each server is a process of `raftproof serve`, with its log in a file next
+    to its data. Kill one of the printed process ids, and watch the others continue.
+
+    Exit codes:
+      0   stopped as requested
+      2   invalid options, or a server could not start
+      70  no leader was elected, or all servers have exited
+
+    Examples:
+      raftproof cluster
+      raftproof cluster --servers 5 --data-dir my-cluster
+    """
+    with o.importing_server():
+        from raftproof import launcher
+        from raftproof.cli.cluster.report import introduction, show_status_until_all_exit
+
+    o.require_range("--servers", servers, 1, MAX_SERVERS)
+    ports = [launcher.Ports(client_port + n * port_spacing, peer_port + n * port_spacing) for n in range(servers)]
+    given = f"--client-port {client_port}, --peer-port {peer_port}, --port-spacing {port_spacing}"
+    require_ports([port for pair in ports for port in pair], f"{given}: {servers} servers need")
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # like Ctrl-C, so that the servers are stopped
+    try:
+        with launcher.local_cluster(ports, data_dir) as running:
+            if launcher.wait_for_leader(running):
+                print(introduction(running, is_temporary=data_dir is None), flush=True)
+                show_status_until_all_exit(running)
+            else:
+                for reason in launcher.reasons_for_no_leader(running):
+                    print(f"raftproof: {reason}", file=sys.stderr)
+            return USAGE_ERROR if any(server.could_not_start() for server in running) else INTERNAL_ERROR
+    except KeyboardInterrupt:
+        return SUCCESS
+
+
+def require_ports(ports: list[int], error_prefix: str) -> None:
+    """Raise UsageError for a port that is out of range, or occurs twice."""
+    for port in ports:
+        if not 1 <= port <= MAX_PORT:
+            raise UsageError(f"{error_prefix} port {port}, but ports are from 1 to {MAX_PORT}")
+        if ports.count(port) > 1:
+            raise UsageError(f"{error_prefix} port {port} twice, but each server needs two of its own")

@@ -1,1 +1,0 @@
-"""A module for each command. Only that of the requested command is imported."""

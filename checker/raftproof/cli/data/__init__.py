@@ -1,0 +1,1 @@
+"""`raftproof data inspect` and `data salvage`."""

@@ -1,0 +1,81 @@
+"""`raftproof data`: inspect or salvage a data folder."""
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.exits import SUCCESS, VIOLATED
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.serve import SERVER
+from raftproof.files import require_writable
+
+FOLDERS = typer.Argument(metavar="DIR...", help="Data folders of stopped servers, or of nodes of the library.")
+FOLDER = typer.Argument(metavar="DIR", help="The damaged data folder. It is only read.")
+TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty folder for the copy.")
+NAME = SERVER.option("NAME", "Name of the server. Needed only if the file `identity` is lost.")
+
+
+def inspect(folders: Annotated[list[Path], FOLDERS], json: o.JsonOption = None) -> int:
+    """Find the damage in data folders, and tell which entries `raftproof data salvage` would keep and lose.
+
+    It changes no byte. Give the folders of all servers: it then names the one with the latest log. For a key-value
+    store, it also prints the revision and the number of keys that would be left.
+
+    Exit codes:
+      0  all folders are intact
+      1  a folder is damaged
+      2  a folder is in use, is not a data folder, or cannot be read
+
+    Examples:
+      raftproof data inspect s1.raftproof
+      raftproof data inspect data/s1 data/s2 data/s3 --json report.json
+    """
+    require_writable(json)
+    with o.importing_server():
+        from raftimpl.node.storage.inspection import inspected
+        from raftproof.cli.data.report import inspection_document, inspection_text, report_of
+
+    reports = []
+    for folder in folders:
+        with o.server_errors_as_usage_errors(), inspected(folder) as found:
+            reports.append(report_of(found))
+    write_document("data", inspection_document(reports), json)
+    print_text(inspection_text(reports), json)
+    return VIOLATED if any(report.damage for report in reports) else SUCCESS
+
+
+def salvage(
+    folder: Annotated[Path, FOLDER],
+    target: Annotated[Path, TARGET],
+    name: Annotated[str | None, NAME] = None,
+    json: o.JsonOption = None,
+) -> int:
+    """Copy the usable data of a damaged data folder into a new folder, which can only begin a new cluster.
+
+    This is the last resort: acknowledged writes may be lost. If a majority of the servers is intact, replace the
+    damaged one instead. First choose the best folder with `raftproof data inspect`.
+
+    The copy may lack votes and entries, so it never joins the old cluster. Start it once with --force-new-cluster (in
+    the library, force_new_cluster=True). Then add the other servers as new members, with empty folders.
+
+    Exit codes:
+      0  the copy is complete and durable
+      2  nothing can be saved, or a folder is unusable
+
+    Examples:
+      raftproof data salvage data/s1 data/s1.salvaged
+    """
+    require_writable(json)
+    with o.importing_server():
+        from raftimpl.node.salvage import salvage
+        from raftimpl.node.storage.inspection import inspected
+        from raftproof.cli.data.report import report_of, salvage_document, salvage_text
+
+    with o.server_errors_as_usage_errors(), inspected(folder) as found:
+        server = salvage(found, target, name)
+        report = report_of(found)
+    write_document("data", salvage_document(report, target), json)
+    print_text(salvage_text(report, target, server.name), json)
+    return SUCCESS

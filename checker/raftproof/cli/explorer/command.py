@@ -1,0 +1,107 @@
+"""`raftproof explorer`: step through a cluster, or through a saved file, in the browser."""
+
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.models import narrator_of
+from raftproof.cli.exits import SUCCESS
+from raftproof.cli.explorer.pages import (
+    ExplorerPage,
+    cluster_page,
+    counterexample_page,
+    kind_of,
+    library_page,
+    recording_page,
+)
+from raftproof.conformance.lockstep.adapter import AdapterProcess
+from raftproof.errors import UsageError
+from raftproof.files import require_writable, write_file
+from raftproof.model.files import blaming, is_model_file, load_model
+from raftproof.raft import Bounds
+from raftproof.raft.rules import variant_name
+from raftproof.report.web.page import html
+from raftproof.report.web.raft_explorer import RaftExplorer
+from raftproof.report.web.server import serve
+from raftproof.report.web.system_explorer import Explorer
+
+DEFAULT_BOUNDS: dict[str, Any] = {"crashes": 1}
+
+PAGE = o.OptionGroup("Page")
+
+FILE = typer.Argument(metavar="[FILE]", help="A counterexample, a schedule of `judge lockstep`, a trace, or MODEL.py.")
+ADAPTER = o.SUBJECT.option("COMMAND", "Use the library behind this adapter; see docs/guides/check-library.md.")
+AT = PAGE.option("ADDRESS", "Begin at this address of the page (after #), or at this step of a trace.")
+HTML = PAGE.option("FILE", "Write the behaviour as an HTML file, and start no server.", "--html")
+
+
+@with_bounds(DEFAULT_BOUNDS)
+def explorer(
+    context: typer.Context,
+    file: Annotated[Path | None, FILE] = None,
+    rules: o.RulesOption = None,
+    mutant: o.MutantOption = None,
+    adapter: Annotated[str | None, ADAPTER] = None,
+    at: Annotated[str | None, AT] = None,
+    html_file: Annotated[Path | None, HTML] = None,
+    port: Annotated[int, PAGE.option("PORT", "Port on 127.0.0.1; 0 takes a free one.")] = 0,
+    browser: Annotated[bool, PAGE.flag("Open the page in a browser.")] = True,
+    **bound_options: Any,
+) -> int:
+    """Step through a cluster, or a saved file, in the browser.
+
+    Each click executes one step of the implementation. The page shows the servers, their messages, and the properties.
+    It can search for a state that you describe. The bounds limit the possible steps, as in `raftproof check`.
+
+    From a counterexample, you can go back and try other steps. A schedule needs its --adapter for that. Traces
+    can only be read.
+
+    Examples:
+      raftproof explorer
+      raftproof explorer --servers 5 --terms 4 --mutant commit-old-terms
+      raftproof explorer found/count-old-votes-election-safety.json
+      raftproof explorer --adapter ./adapter --terms 3
+      raftproof explorer examples/peterson.py
+      raftproof explorer cluster.jsonl --html cluster.html
+    """
+    require_writable(html_file)
+    bounds = parse_bounds(bound_options)
+    is_live = html_file is None
+    is_model = is_model_file(str(file))
+    if is_model:
+        refuse_for_model(context, {"file", "at", "html_file", "port", "browser"})
+    if adapter is not None and (rules or mutant):
+        raise UsageError("--rules and --mutant cannot be combined with --adapter")
+    if file is not None and (mutant or bounds != Bounds(**DEFAULT_BOUNDS)):
+        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
+    with ExitStack() as running:
+        if is_model:
+            model = load_model(str(file))
+            running.enter_context(blaming(model))
+            shown = cluster_page(Explorer(model.system, model.properties, narrator_of(model)), at, is_live)
+        elif adapter is not None:
+            shown = library_page(running.enter_context(closing(AdapterProcess(adapter))), file or bounds, at, is_live)
+        elif file is None:
+            shown = cluster_page(RaftExplorer(bounds, variant_name(mutant, rules)), at, is_live)
+        else:
+            shown = page_of_file(file, rules, at, is_live)
+        if html_file:
+            write_file(html_file, html(shown.page))
+            typer.echo(f"{html_file}: {shown.page.narration.title}")
+        else:
+            serve(shown.page, shown.explorer, port, browser)
+    return SUCCESS
+
+
+def page_of_file(file: Path, rules: str | None, at: str | None, is_live: bool) -> ExplorerPage:
+    kind = kind_of(file)
+    # A counterexample takes --rules, because a file alone must never cause the import of a module.
+    if kind == "counterexample":
+        return counterexample_page(file, rules, at, is_live)
+    if rules:
+        raise UsageError(f"{file} has its own rules and bounds: leave out these options")
+    return recording_page(file, kind, at)

@@ -1,0 +1,100 @@
+"""The page of `raftproof explorer`, for a new cluster or for a saved file of any kind."""
+
+import re
+from pathlib import Path
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from raftproof.cli.check.library import in_words
+from raftproof.conformance.exploration.capabilities import capabilities_of, require_capable
+from raftproof.conformance.lockstep.protocol import Adapter
+from raftproof.conformance.lockstep.schedules import read_schedule
+from raftproof.errors import UsageError
+from raftproof.files import read_file
+from raftproof.lines import open_lines
+from raftproof.raft import Bounds
+from raftproof.report import counterexample_file
+from raftproof.report.narration.recordings import narrate_schedule, narrate_trace
+from raftproof.report.web.library_explorer import LibraryExplorer, bounds_around
+from raftproof.report.web.page import Page
+from raftproof.report.web.raft_explorer import RaftExplorer
+from raftproof.report.web.system_explorer import Explorer
+
+FileKind = Literal["counterexample", "schedule", "trace", "etcd trace"]
+
+KINDS_BY_KEY: dict[str, FileKind] = {
+    "schema": "counterexample",
+    "trace": "schedule",
+    "format": "trace",
+    "tag": "etcd trace",
+}
+"""A JSON key that identifies each kind of file. The first that occurs decides."""
+
+
+class ExplorerPage(NamedTuple):
+    """The first page of the explorer."""
+
+    page: Page
+    explorer: Explorer | None
+    """Executes further steps. A recording has none: it can only be read."""
+
+
+def cluster_page(explorer: Explorer, address: str | None, is_live: bool) -> ExplorerPage:
+    """Return the page of a cluster at an address: a URL of the explorer, or only its part after #."""
+    fragment = (address or "").rpartition("#")[2].removeprefix("start")
+    return ExplorerPage(explorer.page(fragment, is_live=is_live), explorer)
+
+
+def counterexample_page(file: Path, rules: str | None, address: str | None, is_live: bool) -> ExplorerPage:
+    """Return the page of a saved counterexample, by default at its last step."""
+    saved = counterexample_file.load(file)
+    variant = counterexample_file.variant_of(saved, rules)
+    explorer = RaftExplorer(Bounds.from_dict(saved.bounds), variant, saved.property)
+    return cluster_page(explorer, address or explorer.address(counterexample_file.events_of(saved)), is_live)
+
+
+def library_page(adapter: Adapter, start: Bounds | Path, address: str | None, is_live: bool) -> ExplorerPage:
+    """Return the page of a library: within some bounds, or by default at the end of a saved schedule."""
+    schedule = read_schedule(start) if isinstance(start, Path) else None
+    bounds = bounds_around(schedule) if schedule else start
+    assert isinstance(bounds, Bounds)
+    capabilities = capabilities_of(adapter)
+    require_capable(capabilities, bounds)
+    explorer = LibraryExplorer(adapter, bounds, in_words(bounds, capabilities))
+    if schedule and not address:
+        address = explorer.address_of_schedule(schedule)
+    return cluster_page(explorer, address, is_live)
+
+
+def recording_page(file: Path, kind: FileKind, step: str | None) -> ExplorerPage:
+    """Return the page of a schedule or a trace. Only a trace can begin at a given step."""
+    if step is not None and (kind == "schedule" or not re.fullmatch(r"[1-9][0-9]{0,17}", step)):
+        raise UsageError(f"invalid --at {step!r}: expected the number of a step in a trace")
+    if kind == "schedule":
+        return ExplorerPage(Page(narrate_schedule(read_schedule(file))), None)
+    narration = narrate_trace(file, "etcd" if kind == "etcd trace" else "raftproof", int(step) if step else None)
+    return ExplorerPage(Page(narration), None)
+
+
+def kind_of(file: Path) -> FileKind:
+    """Return the kind of a file, by the keys of its first line or of its whole content. Raises UsageError."""
+    if not file.is_file():
+        raise UsageError(f"cannot read {file}: expected a file")
+    with open_lines(str(file)) as lines:
+        first_line = next(iter(lines), "")
+    keys = keys_of(first_line) or keys_of(read_file(file))
+    for key, kind in KINDS_BY_KEY.items():
+        if key in keys:
+            return kind
+    raise UsageError(
+        f"cannot show {file}: expected a counterexample, a schedule or a trace; histories need judge history"
+    )
+
+
+def keys_of(text: str | bytes) -> set[str]:
+    """Return the keys of a JSON object; none if the text is anything else."""
+    try:
+        return set(msgspec.json.decode(text, type=dict[str, msgspec.Raw]))
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return set()

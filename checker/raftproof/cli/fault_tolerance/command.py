@@ -1,0 +1,55 @@
+"""`raftproof fault-tolerance`: how many servers of a cluster may fail permanently?"""
+
+from typing import Annotated
+
+from raftproof.cli import options as o
+from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.fault_tolerance.report import document_of, fault_tolerance_text, verdict_of
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import progress_on_stderr
+from raftproof.files import require_writable
+from raftproof.raft.fault_tolerance import RUNS, explore_failures, runs_with_changes
+from raftproof.raft.rules import variant_name, variant_named
+
+MAX_SERVERS = o.CLUSTER.option("N", "Largest cluster size. [default: 5; with --changes, 3]")
+
+
+def fault_tolerance(
+    max_servers: Annotated[int | None, MAX_SERVERS] = None,
+    changes: Annotated[int, o.EVENTS.option("N", "Membership changes before the failures.")] = 0,
+    pre_vote: Annotated[bool, o.FEATURES.flag("Servers start an election only if they would win it.")] = False,
+    rules: o.RulesOption = None,
+    mutant: o.MutantOption = None,
+    max_seconds: o.MaxSecondsOption = None,
+    json: o.JsonOption = None,
+) -> int:
+    """Count the permanent failures that clusters of each size survive.
+
+    A cluster survives if the other servers can still elect a leader and commit a new write. Each cell of the table is
+    the result of executing the implementation: from every combination of server states that a bounded run reaches, for
+    every choice of failed servers, with all messages in flight lost. The table is compared with the specification's
+    function.
+
+    Exit codes:
+      0  the table is as specified
+      1  a cell differs: the report has an example
+      2  invalid options
+      3  inconclusive: a limit was reached, or Ctrl-C
+
+    Examples:
+      raftproof fault-tolerance --max-servers 5
+      raftproof fault-tolerance --max-servers 2 --mutant half-rounded-up
+      raftproof fault-tolerance --max-servers 3 --pre-vote
+      raftproof fault-tolerance --changes 1
+    """
+    runs = runs_with_changes(changes) if changes else RUNS
+    o.require_range("--max-servers", max_servers, 1, max(runs))
+    max_servers = max_servers or max(runs)
+    variant = variant_name(mutant, rules)
+    variant_class = variant_named(variant)
+    require_writable(json)
+    with progress_on_stderr("fault-tolerance") as progress:
+        table = explore_failures(max_servers, variant_class, max_seconds, progress, runs, pre_vote)
+    write_document("failures", document_of(table, max_servers, variant), json)
+    print_text(fault_tolerance_text(table, max_servers, variant), json)
+    return EXIT_CODES[verdict_of(table)]

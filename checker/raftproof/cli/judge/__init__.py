@@ -1,0 +1,1 @@
+"""`raftproof judge history`, `judge trace` and `judge lockstep`."""

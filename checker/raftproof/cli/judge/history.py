@@ -1,0 +1,139 @@
+"""`raftproof judge history`: judge the histories of a store's clients."""
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raftproof.budget import Progress, default_memory
+from raftproof.cli import options as o
+from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
+from raftproof.cli.judge import history_report
+from raftproof.cli.output import print_judgement, print_text, write_document
+from raftproof.cli.progress import progress_on_stderr
+from raftproof.errors import FormatError, UsageError
+from raftproof.files import require_writable, write_file
+from raftproof.history import UNKNOWN, HistoryJudgement
+from raftproof.history.catalogue import FORMATS, MODELS
+from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
+from raftproof.history.loading import ValueText
+from raftproof.history.models.transactions import ISOLATION_LEVELS
+from raftproof.report.history_picture import page, picture, require_picture
+
+HISTORY = o.OptionGroup("The history")
+STORE = o.OptionGroup("A correct store")
+
+FILES = typer.Argument(metavar="FILE...", help='Histories, plain or gzipped; "-" reads stdin.')
+FORMAT = HISTORY.option(
+    "FORMAT", "; ".join(f"{name}: {form.title}" for name, form in FORMATS.items()) + ". [default: by the first line]"
+)
+INDEPENDENT = HISTORY.flag("Values are pairs [key value]. [default: as the history shows]")
+MODEL = STORE.option("MODEL", f"Its behaviour: {', '.join(MODELS)}. [default: that of the format]")
+CONSISTENCY = STORE.option(
+    "LEVEL",
+    "linearizable; sequential; invariants (weaker checks of a counter, queue, set or bank, similar to Jepsen's); "
+    "final-reads (of a counter or set, as in Maelstrom); for transactions: "
+    f"{', '.join(ISOLATION_LEVELS)}. [default: the strongest]",
+)
+INITIAL = STORE.option("VALUE", "Its initial value, or that of each key, written like the values in the history.")
+CONFIGURATIONS = o.LIMITS.option("N", "Stop when the search has this many configurations in memory.")
+PICTURE = o.OUTPUT.option("FILE", "Draw the operations: FILE.svg, or FILE.html with the report.", "--picture")
+JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
+
+FileJudge = Callable[[str], HistoryJudgement]
+
+
+def history(
+    files: Annotated[list[str], FILES],
+    format: Annotated[str | None, FORMAT] = None,
+    independent: Annotated[bool | None, INDEPENDENT] = None,
+    model: Annotated[str | None, MODEL] = None,
+    consistency: Annotated[str | None, CONSISTENCY] = None,
+    initial: Annotated[str | None, INITIAL] = None,
+    max_configurations: Annotated[int, CONFIGURATIONS] = MAX_CONFIGURATIONS,
+    max_seconds: o.MaxSecondsOption = None,
+    max_memory: Annotated[str | None, o.LIMITS.option("SIZE", "Stop at this memory use, such as 500M.")] = None,
+    picture_file: Annotated[str | None, PICTURE] = None,
+    junit: Annotated[Path | None, JUNIT] = None,
+    json: o.JsonOption = None,
+) -> int:
+    """Check whether histories of a store's clients are linearizable or serializable.
+
+    A rejection names the operations that contradict each other. Several files get one line each, and a summary; the
+    exit code is then the first of 1, 2 and 3 that applies to any.
+
+    Exit codes:
+      0  accept
+      1  reject
+      2  invalid options or history
+      3  inconclusive: a limit was reached, or the history has no evidence
+
+    Examples:
+      raftproof judge history history.edn --initial 0 --picture history.html
+      raftproof judge history store/latest --model list-append --consistency snapshot-isolation
+      raftproof judge history runs/*.edn.gz --model set --junit report.xml
+    """
+    require_picture(picture_file)
+    require_writable(json, picture_file, junit)
+    if picture_file and len(files) > 1:
+        raise UsageError(f"--picture draws one history: expected one FILE, not {len(files)}")
+    judge = partial(
+        judge_with_progress,
+        format=format,
+        independent=independent,
+        model=model,
+        consistency=consistency,
+        initial=UNKNOWN if initial is None else ValueText(initial),
+        max_configurations=max_configurations,
+        max_seconds=max_seconds,
+        max_memory=o.parse_memory(max_memory) or default_memory(),
+        shrink=len(files) == 1,  # the one line for each of several files has no room for the contradiction
+    )
+    if len(files) == 1:
+        return judge_one(files[0], judge, picture_file, junit, json)
+    return judge_several(files, judge, junit, json)
+
+
+def judge_with_progress(file: str, /, **options: Any) -> HistoryJudgement:
+    with progress_on_stderr(file, search_progress) as progress:
+        return judge_history(file, progress=progress, **options)
+
+
+def search_progress(now: Progress) -> str:
+    return f"{now.states:,} configurations so far, operation {now.depth:,} of {now.frontier:,}, {now.seconds:.0f} s"
+
+
+def judge_one(file: str, judge: FileJudge, picture_file: str | None, junit: Path | None, json: str | None) -> int:
+    try:
+        judgement = judge(file)
+    except FormatError as error:
+        write_junit([history_report.unreadable_file(file, error)], junit)
+        raise
+    if picture_file:
+        path = Path(picture_file)
+        write_file(path, picture(judgement) if path.suffix.lower() == ".svg" else page(judgement))
+    write_junit([history_report.judged_file(judgement)], junit)
+    return print_judgement(judgement, json)
+
+
+def judge_several(files: Sequence[str], judge: FileJudge, junit: Path | None, json: str | None) -> int:
+    reports = []
+    for file in files:
+        try:
+            report = history_report.judged_file(judge(file))
+        except FormatError as error:
+            report = history_report.unreadable_file(file, error)
+        print_text(report.headline, json)
+        reports.append(report)
+    verdict = history_report.worst_verdict(reports)
+    write_junit(reports, junit)
+    write_document("histories", {"verdict": verdict, "histories": [report.document for report in reports]}, json)
+    print_text(f"\n{history_report.summary_line(reports)}", json)
+    return USAGE_ERROR if verdict == history_report.UNREADABLE else EXIT_CODES[verdict]
+
+
+def write_junit(reports: Sequence[history_report.FileReport], path: Path | None) -> None:
+    if path:
+        write_file(path, history_report.junit_xml(reports))

@@ -1,0 +1,56 @@
+"""`raftproof judge trace`: check the recorded steps of a cluster against the specification."""
+
+from typing import Annotated
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.bounds import parse_network
+from raftproof.cli.judge.options import JUDGING, AllowOption, NetworkOption, StrictOption
+from raftproof.cli.output import print_judgement
+from raftproof.cli.progress import counter_on_stderr
+from raftproof.conformance.trace.api import judge_trace
+from raftproof.conformance.trace.conditions import allowed_conditions
+from raftproof.conformance.trace.formats import FORMATS
+from raftproof.files import require_writable
+
+FILE = typer.Argument(metavar="FILE", help='The trace, plain or gzipped; "-" reads stdin.')
+FORMAT = JUDGING.option("FORMAT", "raftproof (see docs/reference/traces.md), or etcd (the traces of etcd's raft).")
+
+
+def trace(
+    file: Annotated[str, FILE],
+    format: Annotated[str, FORMAT] = "raftproof",
+    network: NetworkOption = None,
+    allow: AllowOption = None,
+    strict: StrictOption = False,
+    json: o.JsonOption = None,
+) -> int:
+    """Check whether Raft allows the recorded trace of a cluster.
+
+    Every event should be an action of the specification. State that the trace does not contain is inferred. A violated
+    property, such as two leaders in a term, is a rejection. The report names the event, the property, and the known
+    state of the server before it.
+
+    Other steps that are not in the specification are listed as differences. If the proof needs the condition from which
+    a step differs, the first line says "unsafe". In the format etcd, the first difference is rejected.
+
+    Exit codes:
+      0  accept
+      1  reject
+      2  invalid options, or an unreadable file
+      3  inconclusive: the trace has too little data
+      5  differs: some steps are not in the specification, but no property is violated
+
+    Examples:
+      raftproof judge trace cluster.jsonl
+      raftproof judge trace etcd.ndjson --format etcd --network unordered
+      raftproof judge trace huge.ndjson.gz --format etcd
+    """
+    require_writable(json)
+    allowed = allowed_conditions(allow or ())
+    trace_format = o.one_of("format", format, FORMATS)
+    chosen_network = parse_network(network) if network else None
+    with counter_on_stderr("judge trace", "events") as progress:
+        judgement = judge_trace(file, trace_format, chosen_network, progress, allow=allowed, strict=strict)
+    return print_judgement(judgement, json)

@@ -1,0 +1,75 @@
+"""`raftproof mutants`: check that the checker finds the known bugs, and reports no others."""
+
+from dataclasses import replace
+from functools import partial
+from typing import Annotated
+
+import typer
+
+from raftproof.cli import options as o
+from raftproof.cli.check.report import recorded_and_saved
+from raftproof.cli.exits import EXIT_CODES, SUCCESS
+from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_text
+from raftproof.cli.output import print_text, write_document
+from raftproof.cli.progress import progress_on_stderr
+from raftproof.files import require_folder, require_writable
+from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
+from raftproof.raft.mutants.runner import check_mutants, check_mutants_on_workers, verdict_of_mutants
+from raftproof.raft.rules import code_of, variant_name, variant_named
+from raftproof.tasks import tasks_on
+
+NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default: all]")
+
+
+def mutants(
+    names: Annotated[list[str] | None, NAMES] = None,
+    list_only: Annotated[
+        bool, o.OUTPUT.flag("Only list the mutants, with their changes and sources.", "--list")
+    ] = False,
+    rules: o.RulesOption = None,
+    ray: o.RayOption = None,
+    json: o.JsonOption = None,
+    save: o.SaveOption = None,
+) -> int:
+    """Check that the checker finds known bugs.
+
+    A mutant is Raft with one changed rule. Each harmful mutant must violate the property that its row names. The
+    specification must refuse one of its actions, or the table says why it cannot. The harmless mutants must pass. With
+    --rules, each mutant changes your rules instead of the original ones. For one mutant alone, the counterexample is
+    printed too.
+
+    Exit codes:
+      0  every row is as expected
+      1  a row is not
+      2  invalid options
+      3  inconclusive: Ctrl-C
+
+    Examples:
+      raftproof mutants --list
+      raftproof mutants commit-old-terms --save found
+      raftproof mutants
+    """
+    chosen = [with_rules(mutant_named(name), rules) for name in names or MUTANTS]
+    if list_only:
+        typer.echo(mutant_list(chosen))
+        return SUCCESS
+    require_writable(json)
+    require_folder(save, "--save")
+    with progress_on_stderr("mutants") as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
+        rows = check_mutants_on_workers(chosen, tasks, progress) if ray else list(check_mutants(chosen, progress))
+    documents = []
+    for row in rows:
+        counterexample = None
+        if row.result.counterexample:
+            saved = recorded_and_saved(row.result.counterexample, row.mutant.bounds, row.mutant.name, save)
+            counterexample = saved.document
+        documents.append(mutant_document(row, counterexample))
+    write_document("mutants", {"rows": documents}, json)
+    print_text(mutants_text(rows), json)
+    return EXIT_CODES[verdict_of_mutants(rows)]
+
+
+def with_rules(mutant: Mutant, rules: str | None) -> Mutant:
+    """Return the mutant as a change of these rules, if there are any."""
+    name = variant_name(mutant.name, rules) or mutant.name
+    return replace(mutant, name=name, variant=variant_named(name))

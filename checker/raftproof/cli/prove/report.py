@@ -1,0 +1,171 @@
+"""The reports of `raftproof prove`: for theorems and for the code."""
+
+import linecache
+from collections.abc import Iterable, Iterator, Sequence
+from enum import Enum
+from pathlib import Path
+from textwrap import wrap
+from typing import Any, NamedTuple
+
+import msgspec
+import z3
+from rich.text import Text
+
+from raftimpl.core import types as core
+from raftproof.prove import CodeProof, Outcome, verdict_of
+from raftproof.prove.code.replay import Refutation
+from raftproof.report.tables import number_column, plain_table, table_text
+from raftproof.verdict import Verdict
+
+SYMBOLS = {"proved": "✓", "refuted": "✗", "inconclusive": "?"}
+
+RAFT_ASSUMPTION = "quorums at most one configuration change apart share a server; raftproof prove quorum proves this"
+"""The assumption of the proof of Raft's safety."""
+
+QUORUM_ASSUMPTION = "each voter has one vote, and servers may stop, but do not lie"
+
+CODE_ASSUMPTION = "the specification is safe; raftproof prove raft proves this"
+
+
+class ProofReport(NamedTuple):
+    """A verdict, with its report as JSON values and as text."""
+
+    verdict: Verdict
+    document: dict[str, Any]
+    text: str
+
+
+def proof_document(subject: str, verdict: Verdict, outcomes: Iterable[Outcome], **more: Any) -> dict[str, Any]:
+    """Return the fields that all reports of proofs have, and `more`."""
+    theorems = [outcome.to_dict() for outcome in outcomes]
+    return {
+        "solver": f"Z3 {z3.get_version_string()}",
+        "what": subject,
+        "verdict": verdict,
+        "seconds": round(sum(theorem["seconds"] for theorem in theorems), 3),
+        "theorems": theorems,
+        **more,
+    }
+
+
+# Theorems
+
+
+def theorems_report(subject: str, outcomes: Sequence[Outcome]) -> ProofReport:
+    """Return the report on the theorems of a subject: "quorum" or "raft"."""
+    verdict = verdict_of(outcomes)
+    lines = [theorems_table(outcomes)]
+    lines += counterexample_lines(outcomes)
+    lines.append(theorems_verdict_line(verdict, outcomes))
+    assumption = RAFT_ASSUMPTION if subject == "raft" else QUORUM_ASSUMPTION
+    lines.append(f"Assumed: {assumption}.")
+    return ProofReport(verdict, proof_document(subject, verdict, outcomes, assumption=assumption), "\n".join(lines))
+
+
+def counterexample_lines(outcomes: Sequence[Outcome]) -> list[str]:
+    return [f"\n{each.name}: refuted.\n{each.counterexample}\n" for each in outcomes if each.counterexample]
+
+
+def theorems_table(outcomes: Sequence[Outcome]) -> str:
+    table = plain_table("", "theorem", "meaning", number_column("queries"), number_column("seconds"))
+    for outcome in outcomes:
+        meaning = f"{outcome.meaning}\n→ {outcome.detail}" if outcome.detail else outcome.meaning
+        table.add_row(
+            SYMBOLS[outcome.verdict],
+            Text(outcome.name),  # in a plain string, rich would read brackets as markup
+            Text(meaning),
+            str(outcome.queries or ""),
+            f"{outcome.seconds:.3f}",
+        )
+    return table_text(table)
+
+
+def theorems_verdict_line(verdict: Verdict, outcomes: Sequence[Outcome]) -> str:
+    if verdict == "proved":
+        seconds = sum(outcome.seconds for outcome in outcomes)
+        return f"PROVED: all {len(outcomes)} theorems, by Z3 {z3.get_version_string()} in {seconds:.1f} s."
+    names = ", ".join(outcome.name for outcome in outcomes if outcome.verdict == verdict)
+    return f"REFUTED: {names}." if verdict == "refuted" else f"INCONCLUSIVE: not proved: {names}."
+
+
+# The code
+
+
+def code_report(subject: str, earlier: Sequence[Outcome], proof: CodeProof, rules: str | None) -> ProofReport:
+    """Return the report on the code of some rules. If the subject is "all", `earlier` has the other theorems."""
+    outcomes = [*earlier, *proof.outcomes]
+    verdict = verdict_of(outcomes)
+    paths = sum(result.paths for result in proof.results)
+    examples = sum(result.examples for result in proof.results)
+    lines = [theorems_table(outcomes), *counterexample_lines(earlier)]
+    if proof.refutation:
+        lines += ["", *refutation_lines(proof.refutation), ""]
+    lines.append(theorems_verdict_line(verdict, outcomes))
+    if verdict == "proved":
+        lines.append(f"The code of {rules or 'the core'} has {paths:,} paths.")
+        if examples:
+            lines.append(f"CPython agrees on an example of {examples:,} of them; the others are proved impossible.")
+    assumption = CODE_ASSUMPTION if subject == "code" else None
+    if assumption and verdict == "proved":
+        lines.append(f"Assumed: {assumption}.")
+    found = proof.refutation and refutation_document(proof.refutation)
+    more = {"assumption": assumption, "rules": rules, "paths": paths, "compared_paths": examples, "refutation": found}
+    return ProofReport(verdict, proof_document(subject, verdict, outcomes, **more), "\n".join(lines))
+
+
+def refutation_lines(found: Refutation) -> Iterator[str]:
+    replay = found.replay
+    yield f"{shown_path(found.place.file)}:{found.place.line}: in {found.place.function}"
+    yield f"    {linecache.getline(found.place.file, found.place.line).strip()}"
+    yield from labelled("Broken", found.condition)
+    yield ""
+    yield "This step was replayed on CPython. Its state satisfies the invariant, but may be unreachable."
+    yield from labelled("Options", ", ".join(f"{name}={value}" for name, value in replay.options.items()))
+    yield from labelled("State", brief(replay.before))
+    yield from labelled("Input", brief(replay.given) if replay.given else "a crash and a restart")
+    decisions = [call for call in replay.calls if type(call.result) in (bool, int)]
+    if decisions:
+        texts = (f"{call.place.function.rpartition('.')[2]} → {call.result}" for call in decisions)
+        yield from labelled("Rules", ", ".join(dict.fromkeys(texts)))
+    if isinstance(replay.result, core.Step) and isinstance(replay.result.state, core.ServerState):
+        after = msgspec.structs.asdict(replay.result.state)
+        changes = [f"{name}={brief(value)}" for name, value in after.items() if value != getattr(replay.before, name)]
+        yield from labelled("Changes", ", ".join(changes) or "none")
+        yield from labelled("Outputs", brief(replay.result.outputs))
+    elif not replay.error:
+        yield from labelled("Result", brief(replay.result))
+
+
+def labelled(label: str, text: str) -> list[str]:
+    return wrap(text, 100, initial_indent=f"  {label + ':':11}", subsequent_indent=" " * 13, break_on_hyphens=False)
+
+
+def brief(value: Any) -> str:
+    """Return a value of the core as Python code, without the fields that have their default."""
+    if isinstance(value, msgspec.Struct):
+        fields = [each for each in msgspec.structs.fields(value) if getattr(value, each.name) != each.default]
+        return (
+            f"{type(value).__name__}({', '.join(f'{each.name}={brief(getattr(value, each.name))}' for each in fields)})"
+        )
+    if isinstance(value, frozenset) and value:
+        return "{" + ", ".join(map(str, sorted(value))) + "}"
+    if type(value) is tuple:
+        return f"({', '.join(map(brief, value))}{',' if len(value) == 1 else ''})"
+    return str(value) if isinstance(value, Enum) else repr(value)
+
+
+def shown_path(file: str) -> str:
+    return str(Path(file).relative_to(Path.cwd())) if Path(file).is_relative_to(Path.cwd()) else file
+
+
+def refutation_document(found: Refutation) -> dict[str, Any]:
+    replay = found.replay
+    return {
+        "condition": found.condition,
+        **found.place._asdict(),
+        "options": replay.options,
+        "state": repr(replay.before),
+        "input": replay.given and repr(replay.given),
+        "result": None if replay.error else repr(replay.result),
+        "error": replay.error or None,
+    }

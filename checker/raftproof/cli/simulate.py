@@ -1,0 +1,127 @@
+"""`raftproof simulate`: random walks of clusters that are too large to explore."""
+
+import sys
+from contextlib import redirect_stdout
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from raftproof import engine
+from raftproof.budget import Progress
+from raftproof.cli import options as o
+from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
+from raftproof.cli.check.models import model_report
+from raftproof.cli.check.report import result_report
+from raftproof.cli.exits import EXIT_CODES
+from raftproof.cli.output import print_report
+from raftproof.cli.progress import progress_on_stderr, rate
+from raftproof.errors import UsageError
+from raftproof.files import require_folder, require_writable, write_file
+from raftproof.model.files import blaming, load_model
+from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
+from raftproof.raft.selection import select_properties
+from raftproof.raft.simulation import SHARES, Recorder, budgets
+from raftproof.raft.walks import RaftWalks
+from raftproof.report.json_text import json_lines
+from raftproof.tasks import tasks_on
+from raftproof.version import __version__
+
+DEFAULT_TOTAL_STEPS = 50_000
+"""Steps of all walks together, unless --walks is given."""
+
+WALKS = o.OptionGroup("Walks")
+
+WALK_COUNT = WALKS.option("N", f"Number of walks. [default: enough for {DEFAULT_TOTAL_STEPS:,} steps]")
+TRACE = o.OUTPUT.option("FILE", "Write the first walk as a trace for `raftproof judge trace`.")
+
+
+@with_bounds({"servers": 5, "batch": 2, **dict.fromkeys(SHARES)})
+def simulate(
+    context: typer.Context,
+    model: o.ModelArgument = None,
+    rules: o.RulesOption = None,
+    mutant: o.MutantOption = None,
+    only: o.PropertyOption = None,
+    seed: Annotated[int | None, WALKS.option("N", o.SEED_HELP)] = None,
+    steps: Annotated[int, WALKS.option("N", "Maximum number of steps in a walk.")] = 1_000,
+    walks: Annotated[int | None, WALK_COUNT] = None,
+    max_seconds: o.MaxSecondsOption = None,
+    ray: o.RayOption = None,
+    json: o.JsonOption = None,
+    save: o.SaveOption = None,
+    trace: Annotated[Path | None, TRACE] = None,
+    **bound_options: Any,
+) -> int:
+    """Check Raft's properties in random walks of a large cluster.
+
+    Walks have many servers, terms and crashes, with partitions and with lost, repeated and reordered messages. A
+    violation is shrunk to a few steps, which `raftproof replay` executes. The same seed gives the same walks.
+
+    The bounds limit one walk. Those without a default below are in proportion to --steps.
+
+    With MODEL, the walks go through a model of your own. They cannot decide liveness or deadlock.
+
+    Exit codes:
+      0  not violated, which proves nothing
+      1  violated: the report has a counterexample
+      2  invalid options
+      3  inconclusive: Ctrl-C, or no time for a single step
+
+    Examples:
+      raftproof simulate --servers 7 --seed 1 --steps 20000
+      raftproof simulate --torn-steps --forwarding --max-seconds 60
+      raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
+      raftproof simulate --mutant truncate-always --seed 1 --save found
+      raftproof simulate examples/paxos.py:WRONG
+    """
+    seed = o.seed_or_random(seed)
+    if walks is None:
+        walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1))
+    require_writable(json, trace)
+    require_folder(save, "--save")
+    if model is not None:
+        refuse_for_model(context, {"model", "only", "seed", "steps", "walks", "max_seconds", "json", "save"})
+        return simulate_model(model, only, json, save, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)
+    variant = variant_name(mutant, rules)
+    variant_class = variant_named(variant)
+    given = {name: value for name, value in bound_options.items() if value is not None}
+    bounds = parse_bounds({**budgets(steps), **given})
+    simulation = RaftWalks(bounds, variant, only, steps, max_seconds)
+    simulation.validate(seed, walks)
+    if ray and trace:
+        raise UsageError("--trace cannot be combined with --ray")
+
+    source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
+    recorder = Recorder(bounds, variant_class, source) if trace else None
+    with progress_on_stderr("simulate", walk_progress) as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
+        if ray:
+            result = simulation.run_on_workers(seed, walks, tasks, progress)
+        else:
+            result = simulation.run(seed, walks, progress, recorder)
+    if recorder and trace:
+        write_file(trace, json_lines(recorder.lines))
+    print_report(result_report(result, bounds, variant, save), json)
+    return EXIT_CODES[result.verdict]
+
+
+def simulate_model(argument: str, only: list[str] | None, json: str | None, save: Path | None, **walks: Any) -> int:
+    """Walk through a model of the user, and print the result; return the exit code."""
+    model = load_model(argument)
+    properties = select_properties(model.properties, only)
+    undecidable = [each.name for each in properties if each.kind.needs_all_states]
+    if undecidable and not only:  # `simulate` refuses one that the user asks for
+        typer.echo(f"simulate: only `raftproof check` can decide {', '.join(undecidable)}: left out", err=True)
+        properties = [each for each in properties if each.name not in undecidable]
+    with blaming(model), redirect_stdout(sys.stderr), progress_on_stderr("simulate", walk_progress) as progress:
+        result = engine.simulate(model.system, properties, progress=progress, **walks)
+    print_report(model_report(model, result, save), json)
+    return EXIT_CODES[result.verdict]
+
+
+def walk_progress(progress: Progress) -> str:
+    return (
+        f"{progress.states:,} steps so far ({rate(progress.states, progress.seconds)}), "
+        f"step {progress.depth:,} of this walk, {progress.frontier:,} walks to come, {progress.seconds:.0f} s"
+    )

@@ -1,0 +1,1 @@
+"""`raftproof snapshot status` and `snapshot restore`."""
