@@ -39,14 +39,13 @@ def cases(many: int, part: int = 10) -> int:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    config.addinivalue_line("markers", "thorough(but=()): waits for `make thorough`, but for cases named in `but`")
+    config.addinivalue_line("markers", "thorough: slow, so `make test` leaves it out")
     if config.args_source is pytest.Config.ArgsSource.ARGS:
         os.environ.setdefault(PATHS_GIVEN, "1")  # the environment tells xdist's workers
 
 
 def waits_for_thorough(item: pytest.Item) -> bool:
-    marker = item.get_closest_marker("thorough")
-    return marker is not None and not any(part in item.name for part in marker.kwargs.get("but", ()))
+    return item.get_closest_marker("thorough") is not None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

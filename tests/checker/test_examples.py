@@ -11,6 +11,7 @@ from examples import paxos
 
 import raftproof
 from tests.conftest import ROOT
+from tests.support.marks import thorough
 
 EXAMPLES = {
     "two_phase_commit": (288, None),
@@ -24,7 +25,7 @@ EXAMPLES = {
 }
 """States, and steps of the counterexample with --wrong. The first three numbers of states are Stateright's too."""
 
-MODES = pytest.mark.parametrize("mode", ["exact", pytest.param("reference", marks=pytest.mark.thorough)])
+MODES = pytest.mark.parametrize("mode", ["exact", thorough("reference")])
 
 
 @pytest.fixture

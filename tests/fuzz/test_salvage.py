@@ -11,6 +11,7 @@ from raftimpl.node.storage.inspection import inspected
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.node.storage.folders import opened
 from tests.impl.node.storage.histories import COPY, PATH, Life, commands_in, contents
+from tests.support.marks import thorough
 
 
 def random_life(random: Random) -> Life:
@@ -98,6 +99,6 @@ def check(seed: int) -> str:
     return "complete" if found.is_complete else "partial" if found.knows_last_term else "snapshot"
 
 
-@pytest.mark.parametrize("seeds", [300, pytest.param(10_000, marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("seeds", [300, thorough(10_000)])
 def test_any_damage(seeds: int) -> None:
     assert {check(seed) for seed in range(seeds)} == {"nothing", "complete", "partial", "snapshot"}

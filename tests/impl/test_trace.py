@@ -33,6 +33,7 @@ from raftproof.conformance import judge_trace
 from raftproof.oracle import steps
 from raftproof.oracle.steps import Message
 from tests.impl.core.strategies import MESSAGES
+from tests.support.marks import thorough, thorough_except
 
 NAMES = ["a", "b", "c"]
 CLUSTER = Raft(3)
@@ -173,13 +174,12 @@ def test_a_wrong_walk_is_rejected(tmp_path: Path) -> None:
 WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers", "100", "--quorum-timeouts", "50"]
 
 
-@pytest.mark.thorough(but=["--seed 12"])
 @pytest.mark.parametrize(
     "options",
     [
-        ["--seed", "1", "--servers", "5"],
+        thorough(["--seed", "1", "--servers", "5"]),
         ["--seed", "12", "--servers", "3", "--torn-steps", "--forwarding"],
-        ["--seed", "5", "--servers", "3", "--network", "fifo"],
+        thorough(["--seed", "5", "--servers", "3", "--network", "fifo"]),
     ],
     ids=" ".join,
 )
@@ -206,8 +206,9 @@ REJECTED = {
 """Mutants whose walks with snapshots are rejected, and at which property, or action that the step might be."""
 
 
-@pytest.mark.thorough(but=["append-behind-snapshot", "snapshot-one-too-late", "forget-snapshot"])
-@pytest.mark.parametrize("mutant", REJECTED)
+@pytest.mark.parametrize(
+    "mutant", thorough_except(REJECTED, "append-behind-snapshot", "snapshot-one-too-late", "forget-snapshot")
+)
 def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     seed = "1" if mutant == "step-aside-clears-vote" else "2"

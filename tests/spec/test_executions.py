@@ -27,6 +27,7 @@ from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant, mutant_
 from tests.checker.prove.safety.controls.scripts import SCRIPTS, Script, figure_8, voters
 from tests.checker.prove.safety.controls.walks import Walker, is_taken
 from tests.conftest import cases
+from tests.support.marks import thorough, thorough_except
 
 PROPOSITIONS = safety_properties(RAFT) + state_propositions(RAFT)
 
@@ -260,8 +261,7 @@ def broken_in_walks(walker: Walker, walks: int, length: int) -> list[str]:
     return []
 
 
-@pytest.mark.thorough(but=["-3-4"])
-@pytest.mark.parametrize(("servers", "walks"), [(1, 2), (2, 4), (3, 4), (4, 2), (5, 2)])
+@pytest.mark.parametrize(("servers", "walks"), [thorough(1, 2), thorough(2, 4), (3, 4), thorough(4, 2), thorough(5, 2)])
 @pytest.mark.parametrize("guided", [0.0, 0.9])
 def test_random_executions_keep_the_invariants(servers: int, walks: int, guided: float) -> None:
     assert broken_in_walks(walker(RAFT, servers, guided), walks, length=60) == []
@@ -296,8 +296,7 @@ RATES = {1: 0.95, 2: 0.85, 3: 0.9, 4: 0.85, 5: 0.85}
 """How many of the guided executions commit an entry, at least."""
 
 
-@pytest.mark.thorough(but=["[3]"])
-@pytest.mark.parametrize("servers", RATES)
+@pytest.mark.parametrize("servers", thorough_except(RATES, 3))
 def test_guided_executions_commit(servers: int) -> None:
     universe = cluster(servers, terms=6, indexes=3, messages=12, values=2)
     guided = Walker(Evaluator(RAFT, universe), guided=1.0)

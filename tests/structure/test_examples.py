@@ -23,6 +23,7 @@ from raftproof.report.svg import svg
 from raftproof.torture.processes.ports import free_ports
 from tests.conftest import ROOT, THOROUGH
 from tests.structure.outputs import is_shown
+from tests.support.marks import thorough_except
 from tests.support.toolchains import etcdctl
 
 DOCUMENTS = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *sorted((ROOT / "docs").rglob("*.md"))]
@@ -48,10 +49,22 @@ def examples(path: Path) -> list[re.Match[str]]:
     return [block for block in found if not (block["note"] or "").startswith(("not run:", "tested in"))]
 
 
-@pytest.mark.thorough(
-    but=["[README]", "[check]", "[run]", "[job-queue]", "[judge]", "[protocols]", "[placement]", "[stories]"]
+@pytest.mark.parametrize(
+    "path",
+    thorough_except(
+        [path for path in DOCUMENTS if examples(path)],
+        "README",
+        "check",
+        "run",
+        "job-queue",
+        "judge",
+        "protocols",
+        "placement",
+        "stories",
+        key=lambda path: path.stem,
+    ),
+    ids=lambda path: path.stem,
 )
-@pytest.mark.parametrize("path", [path for path in DOCUMENTS if examples(path)], ids=lambda path: path.stem)
 def test_examples_print_the_shown_output(
     path: Path, tmp_path: Path, request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch
 ) -> None:

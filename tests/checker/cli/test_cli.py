@@ -17,6 +17,7 @@ import pytest
 from raftproof.cli.main import main
 from raftproof.raft import Bounds
 from raftproof.version import __version__
+from tests.support.marks import thorough
 
 SMALL = ["check", "--servers", "2", "--terms", "1", "--entries", "1", "--crashes", "0"]
 EXACT = ["check", "--servers", "5", "--terms", "3", "--mode", "exact"]
@@ -432,12 +433,11 @@ sys.exit(main())
 """
 
 
-@pytest.mark.thorough(but=["[check]"])
 @pytest.mark.parametrize(
     ("arguments", "figure"),
     [
         (["check", "--servers", "5", "--terms", "3", "--entries", "3"], r"explored  ([\d,]+) states"),
-        (["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
+        thorough(["simulate", "--servers", "7", "--walks", "100000"], r" ([\d,]+) steps in all"),
     ],
     ids=["check", "simulate"],
 )
@@ -539,13 +539,12 @@ def test_failures_as_json_is_alone_on_stdout(capsys: pytest.CaptureFixture[str])
     assert "fault-tolerance: the run of 2 servers" in err
 
 
-@pytest.mark.thorough(but=["half-rounded-up"])
 @pytest.mark.parametrize(
     ("mutant", "cell", "shown"),
     [
         ("half-rounded-up", "2 servers, 1 failed: yes", "s1 is asked by a client to write new"),
-        ("half-rounded-down", "2 servers, 1 failed: yes", "s1 is asked by a client to write new"),
-        ("count-old-votes", "2 servers, 0 failed: some", "No behaviour of these servers commits a new write."),
+        thorough("half-rounded-down", "2 servers, 1 failed: yes", "s1 is asked by a client to write new"),
+        thorough("count-old-votes", "2 servers, 0 failed: some", "No behaviour of these servers commits a new write."),
     ],
 )
 def test_failures_of_a_mutant_say_where_the_table_differs(

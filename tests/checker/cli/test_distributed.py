@@ -38,8 +38,9 @@ def result(*arguments: str, folder: Path | None = None) -> Any:
     return json.loads(output, object_hook=without_measurements)
 
 
-@pytest.mark.thorough(but=["partitions"])
-@pytest.mark.parametrize("option", ["--partitions=2", pytest.param("--ray=local:2", marks=NEEDS_RAY)])
+@pytest.mark.parametrize(
+    "option", ["--partitions=2", pytest.param("--ray=local:2", marks=[NEEDS_RAY, pytest.mark.thorough])]
+)
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
     divided = result(*CHECK, "--rules=dying:Rules", option, folder=tmp_path)

@@ -11,6 +11,7 @@ from raftproof.cli.main import main
 from raftproof.prove import Outcome, check_quorum_rule, queries
 from raftproof.prove.safety.portfolio import Certificate
 from raftproof.raft.mutants import MUTANTS
+from tests.support.marks import thorough
 
 
 def run(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[int, str, str]:
@@ -24,8 +25,7 @@ def document(arguments: list[str], capsys: pytest.CaptureFixture[str]) -> tuple[
     return code, json.loads(out)
 
 
-@pytest.mark.thorough(but=["what1"])
-@pytest.mark.parametrize("what", [[], ["quorum"], ["raft", "--cold"], ["raft"]])
+@pytest.mark.parametrize("what", [thorough([]), ["quorum"], thorough(["raft", "--cold"]), thorough(["raft"])])
 def test_the_theorems(what: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     code, out, err = run(what, capsys)
     assert code == 0

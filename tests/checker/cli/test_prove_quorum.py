@@ -8,6 +8,7 @@ from xml.etree import ElementTree
 import pytest
 
 from raftproof.cli.main import main
+from tests.support.marks import thorough
 
 REGIONS = "majority(z0), majority(z1), majority(z2)"
 ROWS = "any(all(a,b,c), all(d,e,f), all(g,h,i))"
@@ -161,20 +162,21 @@ def test_invalid_input_gets_one_line(options: str, says: str, capsys: pytest.Cap
     assert says in err
 
 
-@pytest.mark.thorough(but=["[--rule (n", "[--commit-rule (n+1)//2-", "weights"])
 @pytest.mark.parametrize(
     ("options", "violated"),
     [
         ("--rule (n+1)//2", "Election Safety"),
-        ("--rule 0", "Election Safety"),
-        ("--rule 'n//2+1 if n<8 else 4'", "Election Safety"),
+        thorough("--rule 0", "Election Safety"),
+        thorough("--rule 'n//2+1 if n<8 else 4'", "Election Safety"),
         ("--commit-rule (n+1)//2", "Leader Completeness"),
-        ("--commit-rule '(n+1)//2 if n>=4 else n//2+1'", "Leader Completeness"),
-        ("--commit-rule 1", "Leader Completeness"),
-        ("--election-rule n-1 --commit-rule 1 --fixed-members", "Election Safety"),
+        thorough("--commit-rule '(n+1)//2 if n>=4 else n//2+1'", "Leader Completeness"),
+        thorough("--commit-rule 1", "Leader Completeness"),
+        thorough("--election-rule n-1 --commit-rule 1 --fixed-members", "Election Safety"),
         ("--weights 3,1,1,1 --rule n//2", "Election Safety"),
-        (f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'", "Election Safety"),
-        (f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'majority({REGIONS})'", "Leader Completeness"),
+        thorough(f"--election-rule '{ROWS}' --commit-rule '{COLUMNS}'", "Election Safety"),
+        thorough(
+            f"--zones 3,3,3 --commit-rule 'any({REGIONS})' --election-rule 'majority({REGIONS})'", "Leader Completeness"
+        ),
     ],
 )
 def test_the_printed_command_shows_the_harm(

@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.checker.cli.test_cli import run
+from tests.support.marks import thorough
 
 Capture = pytest.CaptureFixture[str]
 
@@ -44,8 +45,8 @@ def own_module(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[None
         "simulate --seed 1 --walks 1 --steps 100",
         "fault-tolerance --max-servers 2",
         "judge lockstep --seed 1 --steps 400",
-        pytest.param("mutants vote-only-once", marks=pytest.mark.thorough),
-        pytest.param("torture --simulated --seed 1 --runs 1 --keep kept", marks=pytest.mark.thorough),
+        thorough("mutants vote-only-once"),
+        thorough("torture --simulated --seed 1 --runs 1 --keep kept"),
     ],
 )
 def test_the_rules_decide_the_verdict(command: str, capsys: Capture) -> None:

@@ -13,6 +13,7 @@ import pytest
 from raftproof.raft import MUTANTS
 from raftproof.raft.suite import SUITE
 from tests.checker.cli.test_cli import run
+from tests.support.marks import thorough_except
 
 Capture = pytest.CaptureFixture[str]
 
@@ -92,8 +93,7 @@ def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(cap
     assert coverage["statements_run"] == coverage["statements"] > 250
 
 
-@pytest.mark.thorough(but=["followers-apply-garbage", "stickiness-blocks-transfer"])
-@pytest.mark.parametrize("name", MUTANTS)
+@pytest.mark.parametrize("name", thorough_except(MUTANTS, "followers-apply-garbage", "stickiness-blocks-transfer"))
 def test_the_suite_finds_each_harmful_mutant_without_knowing_it(name: str, capsys: Capture) -> None:
     variant = MUTANTS[name].variant
     code, document = checked(f"--rules raftproof.raft.mutants:{variant.__name__}", capsys)

@@ -8,6 +8,7 @@ import pytest
 
 from raftproof import Deliver, Send, Step, System, check
 from raftproof.engine import Mode
+from tests.support.marks import thorough
 
 
 class Late:
@@ -46,9 +47,8 @@ def kept() -> set[int]:
     return {id(item) for item in gc.get_objects() if isinstance(item, TracebackType | FrameType)}
 
 
-@pytest.mark.thorough(but=["violated-"])
 @pytest.mark.parametrize("mode", ["reference", "exact", "covering"])
-@pytest.mark.parametrize(("process", "verdict"), [(Late(), "holds"), (Broken(), "violated")])
+@pytest.mark.parametrize(("process", "verdict"), [thorough(Late(), "holds"), (Broken(), "violated")])
 def test_no_traceback_outlives_an_exploration(process: Late, verdict: str, mode: Mode) -> None:
     system = System([process] * 2)
     assert check(system, [], mode=mode, workers=1).verdict == verdict  # loads and compiles

@@ -20,6 +20,7 @@ from raftproof.raft.partitions import RaftCheck
 from raftproof.raft.rules import code_of
 from raftproof.tasks import Tasks
 from tests.conftest import cases
+from tests.support.marks import thorough, thorough_except
 from tests.support.models import tables
 
 MEMORY = Limits(max_memory=1 << 40)
@@ -108,8 +109,7 @@ BOUNDS = {
 }
 
 
-@pytest.mark.thorough(but=["crashes"])
-@pytest.mark.parametrize("bounds", BOUNDS.values(), ids=BOUNDS)
+@pytest.mark.parametrize("bounds", thorough_except(BOUNDS.values(), BOUNDS["crashes"]), ids=BOUNDS)
 def test_the_partitions_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None:
     def combinations(partition: Partition) -> set[Any]:
         search = CoveringSearch(problem.system(partition), [], SearchOptions(symmetry=False))
@@ -125,9 +125,10 @@ def test_the_partitions_of_raft_have_exactly_its_combinations(bounds: Bounds) ->
     assert max(map(len, parts)) < len(whole)
 
 
-@pytest.mark.thorough(but=["persist"])
 @pytest.mark.parametrize("mode", ["exact", "covering"])
-@pytest.mark.parametrize("name", ["never-persist-vote", "vote-for-whoever-asks-first", "forget-log"])
+@pytest.mark.parametrize(
+    "name", ["never-persist-vote", thorough("vote-for-whoever-asks-first"), thorough("forget-log")]
+)
 def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
     bounds = replace(MUTANTS[name].bounds, crashes=1)
     problem = replace(check_of(bounds, name, mode), properties=(MUTANTS[name].violates,))

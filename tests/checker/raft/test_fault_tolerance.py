@@ -49,6 +49,7 @@ from raftproof.raft.properties.availability import (
 )
 from tests.conftest import ROOT
 from tests.structure.outputs import is_shown
+from tests.support.marks import thorough
 
 RIGHT = {
     1: ["yes", "no"],
@@ -115,16 +116,15 @@ class AllElectAndCommit(Raft):
         return voters
 
 
-@pytest.mark.thorough(but=["HalfRoundedUp", "AllElect-"])
 @pytest.mark.parametrize(
     ("variant", "differing"),
     [
         (HalfRoundedUp, {2: ["yes", "yes", "no"]}),
-        (HalfRoundedDown, {2: ["yes", "yes", "no"], 3: ["yes", "yes", "yes", "no"]}),
-        (CountOldVotes, {2: ["some", "no", "no"]}),
-        (OneCommits, {2: ["yes", "some", "no"], 3: ["yes", "yes", "some", "no"]}),
+        thorough(HalfRoundedDown, {2: ["yes", "yes", "no"], 3: ["yes", "yes", "yes", "no"]}),
+        thorough(CountOldVotes, {2: ["some", "no", "no"]}),
+        thorough(OneCommits, {2: ["yes", "some", "no"], 3: ["yes", "yes", "some", "no"]}),
         (AllElect, {3: ["yes", "some", "no", "no"]}),
-        (AllElectAndCommit, {3: ["yes", "no", "no", "no"]}),
+        thorough(AllElectAndCommit, {3: ["yes", "no", "no", "no"]}),
     ],
     ids=lambda value: value.__name__ if isinstance(value, type) else "",
 )
@@ -156,9 +156,8 @@ def test_a_leader_that_commits_nothing_is_found() -> None:
     assert answers(table) == {1: ["yes", "no"], 2: ["some", "no", "no"]}
 
 
-@pytest.mark.thorough(but=["PreVoteKeepsTerm"])
 @pytest.mark.parametrize(
-    ("variant", "answer"), [(Raft, "yes"), (PreVoteKeepsTerm, "some"), (StaysWithDeadLeader, "some")]
+    ("variant", "answer"), [thorough(Raft, "yes"), (PreVoteKeepsTerm, "some"), thorough(StaysWithDeadLeader, "some")]
 )
 def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type[Raft], answer: str) -> None:
     table = explore_failures(3, variant, runs={**SMALL, 3: Bounds(terms=2, entries=0)}, pre_vote=True)

@@ -14,6 +14,7 @@ from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_system, safety
 from raftproof.raft.mutants.runner import explore_mutant, is_as_expected
 from raftproof.raft.properties import property_named
 from raftproof.report.counterexample_file import load, recorded, replay
+from tests.support.marks import thorough_except
 
 HARMFUL = [mutant for mutant in MUTANTS.values() if mutant.violates]
 HARMLESS = [mutant for mutant in MUTANTS.values() if not mutant.violates]
@@ -164,8 +165,11 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     assert SHORTEST[mutant.name] <= found.length <= 1.2 * SHORTEST[mutant.name]
 
 
-@pytest.mark.thorough(but=["count-old-votes"])
-@pytest.mark.parametrize("mutant", [mutant for mutant in HARMFUL if mutant.name not in LONG], ids=name_of)
+@pytest.mark.parametrize(
+    "mutant",
+    thorough_except([mutant for mutant in HARMFUL if mutant.name not in LONG], "count-old-votes", key=name_of),
+    ids=name_of,
+)
 def test_exact_mode_finds_the_shortest(mutant: Mutant) -> None:
     chosen = [property_named(mutant.violates, mutant.bounds, mutant.variant)]
     found = check(raft_system(mutant.bounds, mutant.variant), chosen, mode="exact").counterexample
@@ -179,8 +183,7 @@ def test_a_harmless_mutant_passes(mutant: Mutant) -> None:
     assert is_as_expected(mutant, explore_mutant(mutant, mutant.violates))
 
 
-@pytest.mark.thorough(but=["count-old-votes"])
-@pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
+@pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "count-old-votes", key=name_of), ids=name_of)
 def test_the_correct_rules_hold_within_a_mutants_bounds(mutant: Mutant) -> None:
     """What the mutant's row shows is the mutant's fault: the same exploration of Raft finds nothing."""
     chosen = [property_named(mutant.violates, mutant.bounds)]

@@ -57,6 +57,7 @@ from tests.checker.raft.refinement_steps import (
 )
 from tests.conftest import cases
 from tests.impl.core import strategies as s
+from tests.support.marks import thorough_except
 
 
 @pytest.mark.parametrize("name", STEPS)
@@ -150,8 +151,17 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
 # The mutants
 
 
-@pytest.mark.thorough(but=["vote-for-whoever-asks-first", "commit-old-terms", "half-rounded-down"])
-@pytest.mark.parametrize("mutant", MUTANTS.values(), ids=lambda mutant: mutant.name)
+@pytest.mark.parametrize(
+    "mutant",
+    thorough_except(
+        MUTANTS.values(),
+        "vote-for-whoever-asks-first",
+        "commit-old-terms",
+        "half-rounded-down",
+        key=lambda mutant: mutant.name,
+    ),
+    ids=lambda mutant: mutant.name,
+)
 def test_a_mutant_is_refused_at_the_action_that_it_names(mutant: Mutant) -> None:
     refined = explore_mutant(mutant, NAME)
     raises = mutant.name == "every-rejection-backs-up"  # at an index below 0

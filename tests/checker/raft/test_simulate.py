@@ -13,6 +13,7 @@ from raftproof.raft.simulation import RATES, SHARES, budgets, figures
 from raftproof.report import result_document, result_text
 from raftproof.report.labels import PlainLabels
 from tests.conftest import cases
+from tests.support.marks import thorough, thorough_except
 
 FOUND = {
     "vote-for-whoever-asks-first": (["--property", "Leader Completeness"], "Leader Completeness"),
@@ -39,8 +40,7 @@ MOST_STEPS = 40
 """No counterexample of these is longer: that of the paper's Figure 8 has some thirty."""
 
 
-@pytest.mark.thorough(but=["overwrite-uncommitted"])
-@pytest.mark.parametrize("name", FOUND)
+@pytest.mark.parametrize("name", thorough_except(FOUND, "overwrite-uncommitted"))
 def test_a_mutant_is_found_and_its_short_counterexample_replays(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -62,17 +62,16 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
     assert main(["simulate", "--mutant", name, "--seed", "2", "--walks", "20"]) == 0
 
 
-@pytest.mark.thorough(but=["[--network fifo"])
 @pytest.mark.parametrize(
     "options",
     [
-        [],
-        ["--servers", "7", "--steps", "6000", "--walks", "1"],
-        ["--servers", "3", "--forwarding", "--batch", "1"],
-        ["--servers", "4", "--torn-steps", "--forwarding"],
-        ["--network", "unordered"],
+        thorough([]),
+        thorough(["--servers", "7", "--steps", "6000", "--walks", "1"]),
+        thorough(["--servers", "3", "--forwarding", "--batch", "1"]),
+        thorough(["--servers", "4", "--torn-steps", "--forwarding"]),
+        thorough(["--network", "unordered"]),
         ["--network", "fifo", "--no-lossy"],
-        ["--servers", "1"],
+        thorough(["--servers", "1"]),
     ],
     ids=" ".join,
 )

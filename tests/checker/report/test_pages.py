@@ -21,6 +21,7 @@ from raftproof.report.web.page import Page, html
 from raftproof.report.web.raft_explorer import RaftExplorer
 from raftproof.report.web.system_explorer import Explorer
 from tests.conftest import ROOT
+from tests.support.marks import thorough_except
 from tests.support.models import tables
 
 TRACES = ROOT / "tests/data/traces/cases"
@@ -45,8 +46,7 @@ def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, s
     assert successors == {(each.event, each.step, each.after) for each in cursor.options().values()}
 
 
-@pytest.mark.thorough(but=["None", "snapshot-one-too-late"])
-@pytest.mark.parametrize("mutant", [None, *MUTANTS])
+@pytest.mark.parametrize("mutant", thorough_except([None, *MUTANTS], None, "snapshot-one-too-late"))
 def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     counts = dict.fromkeys(["entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):

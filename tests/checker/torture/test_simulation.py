@@ -11,6 +11,7 @@ from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
 from raftproof.torture.runs import FAULTS_PER_SIMULATION, Plan, torture
 from raftproof.torture.simulated.faults import FAULT_KINDS
+from tests.support.marks import thorough, thorough_except
 
 CAUGHT = {
     "sends-before-sync": (3, "trace"),
@@ -52,8 +53,9 @@ FIRST_SEEDS = {"appends-stale-changes": 35, "limits-restore-time": 38}
 """For bugs that few runs show: a seed that does, to save time."""
 
 
-@pytest.mark.thorough(but=["[1-3]"])
-@pytest.mark.parametrize(("seed", "servers"), [(1, 3), (2, 3), (3, 3), (4, 1), (5, 2), (6, 5)])
+@pytest.mark.parametrize(
+    ("seed", "servers"), [(1, 3), thorough(2, 3), thorough(3, 3), thorough(4, 1), thorough(5, 2), thorough(6, 5)]
+)
 def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
     run = torture(Plan(seed, servers), tmp_path)
     assert run.verdict == "not violated", run.findings
@@ -85,8 +87,7 @@ def test_fewer_faults_are_the_first_ones() -> None:
     assert Plan(1, faults=5).schedule == Plan(1).schedule[:5]
 
 
-@pytest.mark.thorough(but=["skips-syncs", "confirms-reads-at-once"])
-@pytest.mark.parametrize("name", CAUGHT)
+@pytest.mark.parametrize("name", thorough_except(CAUGHT, "skips-syncs", "confirms-reads-at-once"))
 def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(history_judge, "MAX_EXPLANATION_STEPS", 10_000)
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 10_000)

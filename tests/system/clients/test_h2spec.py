@@ -10,6 +10,7 @@ import pytest
 from raftimpl.net.tls import TlsFiles
 from tests.impl.etcd.api_server import served
 from tests.impl.etcd.wire.test_client_port import certificates
+from tests.support.marks import thorough
 
 __all__ = ["certificates"]
 
@@ -19,8 +20,7 @@ TIMEOUT_S = "20"
 
 
 @pytest.mark.skipif(H2SPEC is None, reason="needs h2spec: go install github.com/summerwind/h2spec/cmd/h2spec@latest")
-@pytest.mark.thorough(but=["False"])
-@pytest.mark.parametrize("encrypted", [False, True])
+@pytest.mark.parametrize("encrypted", [False, thorough(True)])
 def test_h2spec(certificates: Path, encrypted: bool) -> None:
     assert H2SPEC is not None
     tls = TlsFiles(certificates / "server.crt", certificates / "server.key") if encrypted else None

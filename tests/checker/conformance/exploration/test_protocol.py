@@ -11,6 +11,7 @@ from raftproof.cli.main import main
 from raftproof.conformance.lockstep.protocol import AdapterError
 from tests.checker.conformance.exploration.support import explored
 from tests.checker.conformance.lockstep.adapters import Ask, Changed
+from tests.support.marks import thorough
 
 Result = dict[str, Any]
 
@@ -79,7 +80,7 @@ for number, line in enumerate(sys.stdin):
     [
         ("os._exit(7)", "60", "ended with exit code 7"),
         ("print('hello', flush=True); time.sleep(600)", "60", "sent invalid JSON 'hello'"),
-        pytest.param("time.sleep(600)", "5", "has not responded", marks=pytest.mark.thorough),
+        thorough("time.sleep(600)", "5", "has not responded"),
     ],
 )
 def test_an_adapter_that_crashes_babbles_or_hangs(

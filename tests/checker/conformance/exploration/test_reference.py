@@ -11,6 +11,7 @@ from raftproof.model import Network
 from raftproof.raft import MUTANTS, Bounds, raft_system
 from tests.checker.conformance.exploration.support import TINY, explored
 from tests.checker.conformance.mutants import UNSAFE
+from tests.support.marks import thorough_except
 
 CORRECT = {
     "crashes": Bounds(terms=1, entries=0, crashes=1, torn_steps=True, candidates={1: 0}),
@@ -21,8 +22,7 @@ CORRECT = {
 }
 
 
-@pytest.mark.thorough(but=["reads", "members"])
-@pytest.mark.parametrize("subject", CORRECT)
+@pytest.mark.parametrize("subject", thorough_except(CORRECT, "reads", "members"))
 def test_the_reference_holds(subject: str) -> None:
     result = explored(ReferenceAdapter(), CORRECT[subject])
     assert (result.verdict, result.differences) == ("holds", ())
@@ -38,10 +38,19 @@ def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bo
     assert (result.verdict, result.states, result.symmetry) == ("holds", direct.states, symmetry)
 
 
-@pytest.mark.thorough(
-    but=["half-rounded-down", "send-before", "overwrite", "read-locally", "garbage", "sticky", "leave-joint-early"]
+@pytest.mark.parametrize(
+    "name",
+    thorough_except(
+        UNSAFE,
+        "half-rounded-down",
+        "send-before-persist",
+        "overwrite-uncommitted",
+        "read-locally-without-leader",
+        "followers-apply-garbage",
+        "sticky-server-grants-votes",
+        "leave-joint-early",
+    ),
 )
-@pytest.mark.parametrize("name", UNSAFE)
 def test_an_unsafe_mutant_is_violated(name: str) -> None:
     result = explored(ReferenceAdapter(MUTANTS[name].variant), MUTANTS[name].bounds)
     assert result.verdict == "violated", result.doubt

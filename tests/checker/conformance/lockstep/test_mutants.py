@@ -13,6 +13,7 @@ from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.schedules import ScheduleShrinker, replay
 from raftproof.raft import MUTANTS
 from tests.checker.conformance.lockstep.adapters import Ask, Changed, lying
+from tests.support.marks import thorough_except
 
 HARMLESS = [name for name, mutant in MUTANTS.items() if mutant.violates is None]
 
@@ -30,8 +31,9 @@ SHORTEST = {
 """The action or property from which each differs first, and the most requests in its shrunk schedule."""
 
 
-@pytest.mark.thorough(but=["compare-term-only", "forget-log", "read-locally"])
-@pytest.mark.parametrize("name", SHORTEST)
+@pytest.mark.parametrize(
+    "name", thorough_except(SHORTEST, "compare-term-only", "forget-log", "read-locally-without-leader")
+)
 def test_a_harmful_mutant_is_rejected_and_its_schedule_gets_short(name: str) -> None:
     rule, max_shortest = SHORTEST[name]
     plan = LockstepPlan(steps=8_000, seed=1, strict=True)
@@ -72,8 +74,12 @@ def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None
     assert judgement.details["schedule"].startswith("2 requests")
 
 
-@pytest.mark.thorough(but=["drop-vote", "raise-commit", "lose-entry-on-restart"])
-@pytest.mark.parametrize("fault", [fault for fault in FAULTS if fault != "double-vote"])
+@pytest.mark.parametrize(
+    "fault",
+    thorough_except(
+        [fault for fault in FAULTS if fault != "double-vote"], "drop-vote", "raise-commit", "lose-entry-on-restart"
+    ),
+)
 def test_a_lying_adapter_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""
     judgement = judge_adapter(lying(fault), LockstepPlan(seed=1, runs=20))

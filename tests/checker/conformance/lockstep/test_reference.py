@@ -16,11 +16,11 @@ from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.errors import UsageError
 from raftproof.model import Network
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
+from tests.support.marks import thorough
 
 
-@pytest.mark.thorough(but=["[3-"])
 @pytest.mark.parametrize("network", Network)
-@pytest.mark.parametrize("servers", [1, 2, 3, 5])
+@pytest.mark.parametrize("servers", [thorough(1), thorough(2), 3, thorough(5)])
 def test_the_reference_is_accepted(network: Network, servers: int) -> None:
     judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(servers, 1_200, 5, network=network))
     assert judgement.is_accepted, str(judgement)

@@ -23,14 +23,16 @@ from raftproof.conformance.suite.api import judge_suite_on
 from raftproof.judgement import Judgement
 from raftproof.raft import MUTANTS
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
+from tests.support.marks import thorough
 
 
 def judged(adapter: Adapter, effort: float = 0.02, sizes: tuple[int, ...] = (3,), **more: Any) -> Judgement:
     return judge_suite_on(adapter, LockstepPlan(servers=sizes[0], seed=1), sizes, effort, **more)
 
 
-@pytest.mark.thorough(but=["[sizes0"])
-@pytest.mark.parametrize(("sizes", "effort"), [((3,), 0.01), ((1,), 0.02), ((2,), 0.1), ((3, 4, 5), 0.2)])
+@pytest.mark.parametrize(
+    ("sizes", "effort"), [((3,), 0.01), thorough((1,), 0.02), thorough((2,), 0.1), thorough((3, 4, 5), 0.2)]
+)
 def test_the_reference_is_accepted(sizes: tuple[int, ...], effort: float) -> None:
     judgement = judged(ReferenceAdapter(), effort, sizes)
     assert judgement.is_accepted, str(judgement)

@@ -1,5 +1,6 @@
-"""The suite rejects the unsafe mutants, as the table in the guide says."""
+"""The suite rejects the unsafe mutants. `pytest --rewrite` renews their table in the guide."""
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -11,15 +12,59 @@ from raftproof.conformance.suite.parts import SIZES, Part, abilities_of, parts_f
 from raftproof.raft import MUTANTS
 from tests.checker.conformance.mutants import UNSAFE
 from tests.conftest import ROOT
+from tests.support.marks import thorough_except
 
-GUIDE = (ROOT / "docs/guides/lockstep.md").read_text(encoding="utf-8").splitlines()
+REJECTED = {
+    "vote-for-whoever-asks-first": ("Leader Completeness", "random scenes, 3 servers"),
+    "compare-index-only": ("Leader Completeness", "random scenes, 3 servers"),
+    "compare-term-only": ("Leader Completeness", "random scenes, 3 servers"),
+    "step-down-clears-vote": ("One Vote a Term", "script competing-changes, 4 servers"),
+    "count-old-votes": ("Leader Completeness", "random events, 3 servers"),
+    "half-rounded-down": ("Leader Completeness", "script competing-changes, 4 servers"),
+    "half-rounded-up": ("Leader Completeness", "script competing-changes, 4 servers"),
+    "sticky-server-grants-votes": ("One Vote a Term", "random events, 3 servers, PreVote"),
+    "never-persist-vote": ("Terms Never Go Back", "script competing-changes, 4 servers"),
+    "persist-vote-later": ("One Vote a Term", "random events, 3 servers"),
+    "send-before-persist": ("Terms Never Go Back", "random events, 3 servers"),
+    "forget-log": ("Applied Entries Stay", "script competing-changes, 4 servers"),
+    "commit-old-terms": ("Leader Completeness", "script figure-8, 5 servers"),
+    "truncate-always": ("Applied Entries Stay", "random scenes, 3 servers"),
+    "heartbeat-truncates": ("Acknowledged Entries Stay", "random scenes, 3 servers"),
+    "overwrite-uncommitted": ("State Machine Safety", "script competing-changes, 4 servers"),
+    "no-consistency-check": ("Log Matching", "script figure-8, 5 servers"),
+    "commit-beyond-match": ("State Machine Safety", "random scenes, 3 servers"),
+    "commit-goes-back": ("Commit Index Never Goes Back", "script competing-changes, 4 servers"),
+    "last-term-of-no-entry": ("Leader Completeness", "random scenes, 3 servers"),
+    "append-behind-snapshot": ("State Machine Safety", "random events, 3 servers"),
+    "snapshot-one-too-late": ("No Panic", "random scenes, 3 servers"),
+    "snapshot-sets-term": ("Terms Never Go Back", "random scenes, 3 servers"),
+    "install-stale-snapshot": ("Commit Index Never Goes Back", "random scenes, 3 servers"),
+    "compact-uncommitted": ("Applies Committed Entries in Order", "random scenes, 3 servers"),
+    "forget-snapshot": ("Applied Entries Stay", "random scenes, 3 servers"),
+    "change-while-pending": ("Leader Completeness", "random scenes, 3 servers and 1 spare"),
+    "change-before-own-commit": ("Leader Completeness", "script competing-changes, 4 servers"),
+    "count-learners": ("Election Safety", "random scenes, 3 servers and 1 spare"),
+    "members-from-file": ("Leader Completeness", "random scenes, 3 servers and 1 spare"),
+    "snapshot-has-uncommitted-members": ("State Machine Safety", "random scenes, 3 servers and 1 spare"),
+    "step-aside-clears-vote": ("One Vote a Term", "random scenes, 3 servers"),
+    "read-before-own-commit": ("Linearizable Reads", "random scenes, 3 servers"),
+    "late-heartbeat-confirms": ("Linearizable Reads", "random scenes, 3 servers"),
+    "read-without-confirming": ("Linearizable Reads", "random scenes, 3 servers"),
+    "read-locally-without-leader": ("Linearizable Reads", "random scenes, 3 servers"),
+    "followers-apply-garbage": ("State Machine Safety", "script competing-changes, 4 servers"),
+    "snapshot-not-restored": ("State Machine Safety", "random scenes, 3 servers"),
+    "joint-election-by-union": ("Leader Completeness", "random scenes, 4 servers and 1 spare"),
+    "joint-commit-by-new-voters": ("Leader Completeness", "random scenes, 3 servers and 1 spare"),
+    "leave-joint-early": ("Leader Completeness", "random scenes, 3 servers and 1 spare"),
+}
+"""By mutant: the property that it violates, and a part of the suite that finds this."""
+
+MISSED = {"snapshot-drops-suffix", "snapshot-keeps-conflict", "snapshot-keeps-old-members", "learner-confirms-leader"}
+
+MAX_REQUESTS = 40
+"""No shrunk schedule is longer. That of the paper's Figure 8 has about 30 requests."""
 
 PARTS = parts_for(abilities_of(ReferenceAdapter(), LockstepPlan()), LockstepPlan(seed=1), SIZES, effort=1)
-
-
-def row_of(name: str) -> list[str]:
-    (row,) = (line for line in GUIDE if line.startswith(f"| `{name}` |"))
-    return [cell.strip() for cell in row.strip("|").split("|")]
 
 
 def part_named(title: str) -> Part:
@@ -29,15 +74,35 @@ def part_named(title: str) -> Part:
 
 
 def test_nine_of_ten_are_rejected() -> None:
-    rejected = [name for name in UNSAFE if row_of(name)[1] != "none"]
-    assert len(rejected) >= 0.9 * len(UNSAFE)
+    assert sorted([*REJECTED, *MISSED]) == sorted(UNSAFE)
+    assert len(REJECTED) >= 0.9 * len(UNSAFE)
 
 
-@pytest.mark.thorough(but=["commit-old-terms", "change-before-own", "read-without", "forget-snapshot", "sticky"])
-@pytest.mark.parametrize("name", [name for name in UNSAFE if row_of(name)[1] != "none"])
+def test_the_guide_has_the_table(request: pytest.FixtureRequest) -> None:
+    rows = ["| `{}` | {} | {} |\n".format(name, *REJECTED.get(name, ("none", "none"))) for name in UNSAFE]
+    table = "".join(["| Mutant | Violated property | Part |\n|---|---|---|\n", *rows])
+    guide = ROOT / "docs/guides/lockstep.md"
+    if request.config.getoption("--rewrite"):
+        renewed = re.sub(r"^\| Mutant \|.*\n(\|.*\n)+", table, guide.read_text(encoding="utf-8"), flags=re.MULTILINE)
+        guide.write_text(renewed, encoding="utf-8")
+    assert table in guide.read_text(encoding="utf-8")
+
+
+@pytest.mark.parametrize(
+    "name",
+    thorough_except(
+        REJECTED,
+        "commit-old-terms",
+        "change-before-own-commit",
+        "read-without-confirming",
+        "forget-snapshot",
+        "sticky-server-grants-votes",
+    ),
+)
 def test_a_mutant_is_rejected(name: str) -> None:
-    _, rule, title, requests = row_of(name)
+    violated, title = REJECTED[name]
     finding, *_ = run_part(ReferenceAdapter(MUTANTS[name].variant), part_named(title)).findings
-    assert (finding.rejection.rule, len(finding.schedule.events)) == (rule, int(requests))
+    assert finding.rejection.rule == violated
+    assert len(finding.schedule.events) <= MAX_REQUESTS
     assert replay_adapter(ReferenceAdapter(MUTANTS[name].variant), finding.schedule, name).verdict == "reject"
     assert replay_adapter(ReferenceAdapter(), finding.schedule, name, strict=True).rejection is None

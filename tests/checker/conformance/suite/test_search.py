@@ -11,6 +11,7 @@ from raftproof.conformance.suite.search import DirectedSearch, Limits
 from raftproof.oracle.log import LogEntry
 from raftproof.oracle.steps import TraceConfiguration
 from raftproof.raft import MUTANTS
+from tests.support.marks import thorough
 
 
 def searched(adapter: ReferenceAdapter, limits: Limits, steps: int) -> LockstepOutcome:
@@ -20,10 +21,9 @@ def searched(adapter: ReferenceAdapter, limits: Limits, steps: int) -> LockstepO
     return outcome
 
 
-@pytest.mark.thorough(but=["change-while-pending"])
 @pytest.mark.parametrize(
     ("name", "limits"),
-    [("change-while-pending", Limits(terms=2, changes=2)), ("commit-old-terms", Limits(terms=4, entries=1))],
+    [("change-while-pending", Limits(terms=2, changes=2)), thorough("commit-old-terms", Limits(terms=4, entries=1))],
 )
 def test_a_deep_bug_is_found(name: str, limits: Limits) -> None:
     (found,) = searched(ReferenceAdapter(MUTANTS[name].variant), limits, 25_000).rejected

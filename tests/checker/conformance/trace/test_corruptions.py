@@ -21,6 +21,7 @@ from tests.checker.conformance.trace.corruptions import KINDS, Corruption, Trace
 from tests.checker.conformance.trace.laws import BEGINNINGS, Broken, first_broken
 from tests.checker.conformance.trace.shown import Event
 from tests.conftest import ROOT, cases
+from tests.support.marks import thorough_except
 
 EXAMPLE = ROOT.parent / "shared" / "data" / "etcd-raft" / "example.ndjson"
 """A trace of the project that the tracer comes from: etcd-io/raft, tla/example.ndjson."""
@@ -71,8 +72,7 @@ def test_the_example_is_legal_and_breaks_no_law() -> None:
     assert judgement.checked == len(example().events)
 
 
-@pytest.mark.thorough(but=["[0]"])
-@pytest.mark.parametrize("seed", [*range(10), 100])
+@pytest.mark.parametrize("seed", thorough_except([*range(10), 100], 0))
 def test_impossible_corruptions_are_rejected_in_time_and_legal_ones_accepted(seed: int, tmp_path: Path) -> None:
     """500 corruptions with the seeds 0 to 9, 50 with another; a tenth of all if there is little time."""
     for corruption in islice(corruptions(example(), seed), cases(EACH)):

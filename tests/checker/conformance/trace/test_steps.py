@@ -38,6 +38,7 @@ from tests.checker.conformance.trace.stories import (
     vote,
 )
 from tests.conftest import ROOT
+from tests.support.marks import thorough
 
 DROPPED = object()
 
@@ -366,8 +367,7 @@ def test_the_example_of_the_document_is_accepted(tmp_path: Path) -> None:
 WALK = ["simulate", "--servers", "3", "--walks", "1", "--steps", "3000"]
 
 
-@pytest.mark.thorough(but=["[1]"])
-@pytest.mark.parametrize("seed", ["1", "2"])
+@pytest.mark.parametrize("seed", ["1", thorough("2")])
 def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     file = tmp_path / "walk.jsonl"
     assert main([*WALK, "--seed", seed, "--trace", str(file)]) == 0
@@ -376,17 +376,16 @@ def test_simulated_traces_are_accepted(seed: str, tmp_path: Path) -> None:
     assert judgement.checked > 3_000
 
 
-@pytest.mark.thorough(but=["step-down-clears-vote", "half-rounded-down", "commit-goes-back", "match-goes-back"])
 @pytest.mark.parametrize(
     ("mutant", "rule"),
     [
-        ("vote-for-whoever-asks-first", "HandleRequestVote"),
+        thorough("vote-for-whoever-asks-first", "HandleRequestVote"),
         ("step-down-clears-vote", "HandleRequestVote"),
-        ("count-old-votes", "BecomeLeader"),
+        thorough("count-old-votes", "BecomeLeader"),
         ("half-rounded-down", "BecomeLeader"),
-        ("truncate-always", "HandleAppendEntries"),
-        ("no-consistency-check", "HandleAppendEntries"),
-        ("commit-beyond-match", "HandleAppendEntries"),
+        thorough("truncate-always", "HandleAppendEntries"),
+        thorough("no-consistency-check", "HandleAppendEntries"),
+        thorough("commit-beyond-match", "HandleAppendEntries"),
         ("commit-goes-back", "HandleAppendEntries"),
         ("match-goes-back", "HandleAcknowledgement"),
     ],

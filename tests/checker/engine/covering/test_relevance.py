@@ -9,6 +9,7 @@ import pytest
 from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, check, sometimes
 from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.protocol import SearchOptions
+from tests.support.marks import thorough
 
 covering_module = sys.modules[CoveringSearch.__module__]
 
@@ -360,9 +361,8 @@ class DeafSenderAndReceiver(SenderAndReceiver):
         return Step(state) if is_deaf else super().step(state, input)
 
 
-@pytest.mark.thorough(but=["-this-"])
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
-@pytest.mark.parametrize("heard", ["this", "that"])
+@pytest.mark.parametrize("heard", ["this", thorough("that")])
 @pytest.mark.parametrize("pid", [0, 1])
 def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, heard: str, first_guess: int) -> None:
     """Under every name, whichever of the messages was left out of sight: an invariant is broken, a witness found."""

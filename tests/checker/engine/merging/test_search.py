@@ -16,6 +16,7 @@ from raftproof.engine.protocol import SearchOptions
 from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
+from tests.support.marks import thorough, thorough_except
 from tests.support.models import tables
 
 summaries = st.sampled_from(
@@ -55,14 +56,13 @@ def test_verdicts_are_those_of_covering_mode(system: System, properties: list[Pr
     assert [p.verdict for p in merging.properties] == [p.verdict for p in covering.properties]
 
 
-@pytest.mark.thorough(but=["2/2/0/0/0+"])
 @pytest.mark.parametrize(
     "bounds",
     [
         Bounds(servers=2, entries=0, changes=1, spares=1),
-        Bounds(entries=0, changes=1, spares=1),
-        Bounds(servers=2, crashes=1, compactions=1),
-        Bounds(),
+        thorough(Bounds(entries=0, changes=1, spares=1)),
+        thorough(Bounds(servers=2, crashes=1, compactions=1)),
+        thorough(Bounds()),
     ],
     ids=Bounds.in_short,
 )
@@ -72,9 +72,14 @@ def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bound
     assert merged >= combinations(CoveringSearch(system, [], SearchOptions()))
 
 
-@pytest.mark.thorough(but=["count-old-votes", "match-goes-back", "append-behind-snapshot"])
 @pytest.mark.parametrize(
-    "name", [name for name, mutant in MUTANTS.items() if mutant.violates not in (None, "Availability", "Progress")]
+    "name",
+    thorough_except(
+        [name for name, mutant in MUTANTS.items() if mutant.violates not in (None, "Availability", "Progress")],
+        "count-old-votes",
+        "match-goes-back",
+        "append-behind-snapshot",
+    ),
 )
 def test_no_harmful_mutant_holds(name: str) -> None:
     mutant = MUTANTS[name]

@@ -20,6 +20,7 @@ from raftproof.prove.interpreter.terms import all_of
 from raftproof.raft.mutants import MUTANTS
 from tests.checker.prove.code.wrong_rules import WRONG
 from tests.conftest import ROOT
+from tests.support.marks import thorough_except
 
 UNSAFE = {
     "Start": "forget-snapshot",
@@ -77,8 +78,9 @@ def test_the_core_is_proved_and_every_statement_is_on_a_path() -> None:
     assert {type(node) for node in statements if node.lineno not in executed} == {ast.Raise}
 
 
-@pytest.mark.thorough(but=["compare-index-only", "read-locally", "compact-uncommitted"])
-@pytest.mark.parametrize("name", THEOREM_OF)
+@pytest.mark.parametrize(
+    "name", thorough_except(THEOREM_OF, "compare-index-only", "read-locally-without-leader", "compact-uncommitted")
+)
 def test_an_unsafe_mutant_is_refuted(name: str) -> None:
     result = result_of(MUTANTS[name].variant, THEOREM_OF[name])
     assert result.outcome.verdict == ("inconclusive" if name in INCONCLUSIVE else "refuted"), result.outcome.detail
@@ -123,8 +125,25 @@ def test_a_search_by_position_is_proved() -> None:
     assert result_of(SearchesByPosition, "AppendEntries").outcome.verdict == "proved"
 
 
-@pytest.mark.thorough(but=["TermIn32Bits", "Patched", "Remembers", "Intercepts", "ReturnsAList", "AtTheStart", "Hides"])
-@pytest.mark.parametrize("variant", WRONG, ids=lambda variant: variant.__name__)
+@pytest.mark.parametrize(
+    "variant",
+    thorough_except(
+        WRONG,
+        "TermIn32Bits",
+        "ReturnsAList",
+        "CommitsItsLogAtTheStart",
+        "GarbageAtTheStart",
+        "HidesBehindAnImpossibleOutput",
+        "RemembersVotesOutsideItsState",
+        "Patched",
+        "PatchedInLargeClusters",
+        "InterceptsItsRules",
+        "PatchedReplace",
+        "PatchedNew",
+        key=lambda each: each.__name__,
+    ),
+    ids=lambda variant: variant.__name__,
+)
 def test_a_wrong_rule_is_not_proved(variant: type[Raft]) -> None:
     theorem, verdict = WRONG[variant]
     result = result_of(variant, theorem)

@@ -16,6 +16,7 @@ from raftproof.prove.interpreter.path import path
 from raftproof.prove.interpreter.values import Record
 from raftproof.raft import Bounds, raft_system
 from tests.conftest import cases
+from tests.support.marks import thorough
 
 
 class Recording(Raft):
@@ -40,14 +41,13 @@ def assert_same_result(rules: Raft, state: core.ServerState, input: core.Input) 
         assert example.real(results[0]) == Recording.steps[state, input], (state, input)
 
 
-@pytest.mark.thorough(but=["reads"])
 @pytest.mark.parametrize(
     "bounds",
     [
         pytest.param(Bounds(servers=2, terms=1, entries=0, reads=1, forwarding=True), id="reads"),
-        pytest.param(Bounds(servers=2, terms=2, entries=1, compactions=1), id="snapshots"),
-        pytest.param(Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True), id="members"),
-        pytest.param(Bounds(terms=2, entries=0, pre_vote=True, transfers=1), id="elections"),
+        thorough(Bounds(servers=2, terms=2, entries=1, compactions=1), id="snapshots"),
+        thorough(Bounds(servers=2, terms=1, entries=0, changes=1, spares=1, learners=True), id="members"),
+        thorough(Bounds(terms=2, entries=0, pre_vote=True, transfers=1), id="elections"),
     ],
 )
 def test_transitions_of_each_kind(bounds: Bounds, monkeypatch: pytest.MonkeyPatch) -> None:

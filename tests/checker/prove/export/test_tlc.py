@@ -22,6 +22,7 @@ from raftspec.logic import Specification
 from raftspec.logic.evaluator import Evaluator, State
 from raftspec.proof import RAFT
 from raftspec.universe import cluster
+from tests.support.marks import thorough
 
 FOUND_BY_TLC = [
     (TlcModel(servers=2, terms=1, indexes=1, with_changes=False), 823, 17),
@@ -84,8 +85,9 @@ class Search:
         return found
 
 
-@pytest.mark.thorough(but=["-823-"])
-@pytest.mark.parametrize(("model", "states", "depth"), FOUND_BY_TLC, ids=str)
+@pytest.mark.parametrize(
+    ("model", "states", "depth"), [FOUND_BY_TLC[0], *(thorough(*each) for each in FOUND_BY_TLC[1:])], ids=str
+)
 def test_the_specification_has_the_states_that_tlc_finds(model: TlcModel, states: int, depth: int) -> None:
     search = Search(model)
     assert (len(search.visited), search.depth) == (states, depth)

@@ -22,6 +22,7 @@ from raftproof.prove.interpreter.terms import Term, all_of, any_of, negation
 from raftproof.prove.interpreter.values import Bytes, Items, Record, Set, Union, Value, ranged
 from tests.checker.prove.interpreter import refused, samples
 from tests.conftest import cases
+from tests.support.marks import thorough_except
 
 UNIVERSE = range(-3, 9)
 NUMBERS = st.integers(-1, 4)
@@ -137,8 +138,15 @@ def takes_a_sequence(function: Callable[..., Any]) -> bool:
     return samples.Numbers in get_type_hints(function).values()
 
 
-@pytest.mark.thorough(but=["sums", "binary_search"])
-@pytest.mark.parametrize("function", list(filter(takes_a_sequence, functions_of(samples))))
+@pytest.mark.parametrize(
+    "function",
+    thorough_except(
+        list(filter(takes_a_sequence, functions_of(samples))),
+        samples.sums,
+        samples.binary_search,
+        samples.binary_search_in_filtered,
+    ),
+)
 def test_no_law_says_anything_about_a_branch_that_is_not_taken(function: Callable[..., Any]) -> None:
     """Laws count everywhere. Here a sequence has a negative length, so one that relies on its guards is false."""
     size = z3.Int("size")

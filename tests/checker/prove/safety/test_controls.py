@@ -16,6 +16,7 @@ from raftspec.proof import RAFT
 from tests.checker.prove.safety.controls.mutants import MUTANTS, Mutant
 from tests.checker.prove.safety.controls.scripts import MORE
 from tests.conftest import THOROUGH
+from tests.support.marks import thorough_except
 
 HARMFUL = [mutant for mutant in MUTANTS if mutant.breaks]
 HARMLESS = [mutant for mutant in MUTANTS if not mutant.breaks]
@@ -58,8 +59,7 @@ def not_preserved(mutant: Mutant) -> list[Obligation]:
     return broken
 
 
-@pytest.mark.thorough(but=["vote-twice"])
-@pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
+@pytest.mark.parametrize("mutant", thorough_except(HARMFUL, "vote-twice", key=name_of), ids=name_of)
 def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> None:
     propositions = not_preserved(mutant)
     found = next(filter(None, (search_in(size).counterexample(propositions) for size in sizes_of(mutant))))
@@ -73,8 +73,9 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert evaluator.after(found.action, found.before, found.arguments) == found.after
 
 
-@pytest.mark.thorough(but=["vote-twice", "change-two-servers"])
-@pytest.mark.parametrize("mutant", HARMFUL, ids=name_of)
+@pytest.mark.parametrize(
+    "mutant", thorough_except(HARMFUL, "vote-twice", "change-two-servers", key=name_of), ids=name_of
+)
 def test_a_harmful_mutant_is_not_proved(mutant: Mutant, monkeypatch: pytest.MonkeyPatch) -> None:
     """Z3 must not say that what is false is true: neither as it proves the real specification nor in another way."""
     rlimit = SHORT_RLIMIT if THOROUGH else 100_000  # most proofs take less

@@ -19,6 +19,7 @@ from raftspec.raft import CONFIGURATION, ENTRY, QUORUM, when_appended
 from raftspec.universe import cluster
 from tests.checker.prove.safety.controls.walks import Walker
 from tests.conftest import cases
+from tests.support.marks import thorough_except
 
 SERVERS = 3
 NUMBERS = 4
@@ -95,8 +96,7 @@ def scope_of(step: ActionStep, state: State) -> Scope:
     return Scope(known(state), bindings={p.name: number_of(p.sort, step.arguments[p.name]) for p in parameters})
 
 
-@pytest.mark.thorough(but=["[0]"])
-@pytest.mark.parametrize("seed", range(3))
+@pytest.mark.parametrize("seed", thorough_except(range(3), 0))
 def test_actions_lead_to_the_same_states(seed: int) -> None:
     random = Random(seed)
     seen = set()

@@ -15,6 +15,7 @@ from raftimpl.node.storage.data_dir import DataDir
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.storage import folders
 from tests.impl.node.storage.writes import folded, next_write
+from tests.support.marks import thorough, thorough_except
 
 PATH = Path("/data/server")
 
@@ -113,8 +114,7 @@ def count_of_calls() -> int:
     return system.calls
 
 
-@pytest.mark.thorough(but=["[0]"])
-@pytest.mark.parametrize("part", range(4))
+@pytest.mark.parametrize("part", thorough_except(range(4), 0))
 def test_stop_before_every_system_call(part: int) -> None:
     for stop_at in range(1 + part, count_of_calls() + 1, 4):
         for chance in range(5):
@@ -126,8 +126,7 @@ def test_stop_before_every_system_call(part: int) -> None:
                 folder.close()
 
 
-@pytest.mark.thorough(but=["[1]"])
-@pytest.mark.parametrize("part", range(4))
+@pytest.mark.parametrize("part", thorough_except(range(4), 1))
 def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
     """A restarted process must make the records of the killed one durable before it uses them."""
     for stop_at in range(1 + part, count_of_calls() + 1, 4):
@@ -139,9 +138,8 @@ def test_kill_before_every_system_call_then_power_loss(part: int) -> None:
             check_after_power_loss(life, system)
 
 
-@pytest.mark.thorough(but=["[2-28]"])
-@pytest.mark.parametrize("number", [errno.ENOSPC, errno.EIO])
-@pytest.mark.parametrize("part", range(4))
+@pytest.mark.parametrize("number", [errno.ENOSPC, thorough(errno.EIO)])
+@pytest.mark.parametrize("part", thorough_except(range(4), 2))
 def test_error_in_every_system_call(part: int, number: int) -> None:
     """The error is reported, nothing more is written, and no fsynced data is lost."""
     for fail_at in range(1 + part, count_of_calls() + 1, 4):
