@@ -1,9 +1,9 @@
 """How fast a server's disk is: records a second, and how long opening takes.
 
-    python -m benchmarks.wal [--seconds S] [FOLDER]
+    python -m benchmarks.wal [--seconds S] [DIRECTORY]
 
-Everything depends on how long the device takes for a sync, so that is measured too, beside each figure. FOLDER decides
-which device it is; it is emptied of what was made there.
+Everything depends on how long the device takes for a sync, so that is measured too, beside each figure. DIRECTORY
+decides which device it is; it is emptied of what was made there.
 """
 
 import argparse
@@ -25,11 +25,11 @@ COMMAND = b"x" * 200
 """What an entry holds: about a small put."""
 
 SIZES = (1_000, 10_000, 100_000)
-"""How many records the folders have that are opened."""
+"""How many records the directories have that are opened."""
 
 
 def opened(path: Path) -> DataDir:
-    """Open a folder, or create it."""
+    """Open a directory, or create it."""
     return DataDir.create_or_open(path, Members(1, 0, 1, (Member(0, 1, "alone", ()),)))
 
 
@@ -48,28 +48,28 @@ def milliseconds_of_sync(path: Path, seconds: float) -> float:
 
 async def appended(path: Path, batch: int, seconds: float) -> tuple[float, float]:
     """Return records a second, and the milliseconds that a sync of a batch takes, in the middle."""
-    folder = opened(path)
+    directory = opened(path)
     times = []
     begin = time.perf_counter()
     while time.perf_counter() < begin + seconds:
         for _ in range(batch):
-            index = folder.records + 1
-            folder.append(Persist(1, 0, index, (Entry(1, COMMAND),)))
+            index = directory.records + 1
+            directory.append(Persist(1, 0, index, (Entry(1, COMMAND),)))
         before = time.perf_counter()
-        await folder.sync()
+        await directory.sync()
         times.append(time.perf_counter() - before)
-    rate = folder.records / (time.perf_counter() - begin)
-    folder.close()
+    rate = directory.records / (time.perf_counter() - begin)
+    directory.close()
     return rate, statistics.median(times) * 1000
 
 
 def opening(path: Path, records: int) -> tuple[float, float, float]:
     """Return how many MiB a log of so many records has, and the milliseconds of opening it: time, and CPU."""
-    folder = opened(path)
+    directory = opened(path)
     for index in range(1, records + 1):
-        folder.append(Persist(1, 0, index, (Entry(1, COMMAND),)))
-    asyncio.run(folder.sync())
-    folder.close()
+        directory.append(Persist(1, 0, index, (Entry(1, COMMAND),)))
+    asyncio.run(directory.sync())
+    directory.close()
     size = sum(file.stat().st_size for file in (path / "wal").iterdir())
     begin = time.perf_counter()
     begin_cpu = time.process_time()
@@ -80,11 +80,11 @@ def opening(path: Path, records: int) -> tuple[float, float, float]:
 def main() -> None:
     """Measure, and print tables."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("folder", nargs="?", type=Path, help="where to write; by default where temporary files are")
+    parser.add_argument("directory", nargs="?", type=Path, help="where to write; by default where temporary files are")
     parser.add_argument("--seconds", type=float, default=3.0, help="how long each figure is measured")
     options = parser.parse_args()
     console = Console()
-    with tempfile.TemporaryDirectory(dir=options.folder) as name:
+    with tempfile.TemporaryDirectory(dir=options.directory) as name:
         path = Path(name)
         table = Table("records in a sync", "records/s", "ms for a sync", "ms for a bare one", title="Writing")
         for batch in (1, 32):

@@ -77,7 +77,7 @@ def try_writing(path: Path) -> None:
         path.open("a", encoding="utf-8").close()
 
 
-def require_folder(folder: Path | None, option: str) -> None:
+def require_directory(folder: Path | None, option: str) -> None:
     """Create the folder of an option. Raises UsageError if no file can be written there."""
     try:
         if folder:
@@ -87,9 +87,9 @@ def require_folder(folder: Path | None, option: str) -> None:
         raise UsageError(f"{option}: cannot write to {folder}: {error.strerror}") from error
 
 
-def temporary_folder(prefix: str, option: str) -> Path:
+def temporary_directory(prefix: str, option: str) -> Path:
     """Return a new temporary folder. Raises UsageError, naming the option for another folder, if that fails."""
     try:
         return Path(mkdtemp(prefix=prefix))
     except OSError as error:
-        raise UsageError(f"cannot create a temporary folder: {error}; give {option} DIR") from error
+        raise UsageError(f"cannot create a temporary directory: {error}; give {option} DIR") from error

@@ -25,7 +25,7 @@ from raftimpl.node.storage.files import Files
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import EXIT_UNUSABLE
 from raftproof.errors import UsageError
-from raftproof.files import require_folder, temporary_folder
+from raftproof.files import require_directory, temporary_directory
 
 LEADER_TIMEOUT_S = 30.0
 STOP_TIMEOUT_S = 10.0
@@ -120,24 +120,24 @@ def server_names(servers: int) -> list[str]:
 def local_cluster(ports: Sequence[Ports], data_dir: Path | None) -> Iterator[list[ServerProcess]]:
     """Run a server for each pair of ports while the block runs. Without `data_dir`, their data is deleted afterwards.
 
-    Raises UsageError if the folder is unusable, or belongs to another cluster.
+    Raises UsageError if the directory is unusable, or belongs to another cluster.
     """
     if data_dir is not None:
         require_same_cluster(data_dir, len(ports))
-    require_folder(data_dir, "--data-dir")
-    folder = data_dir or temporary_folder("raftproof-cluster-", "--data-dir")
+    require_directory(data_dir, "--data-dir")
+    directory = data_dir or temporary_directory("raftproof-cluster-", "--data-dir")
     servers: list[ServerProcess] = []
     try:
-        servers = start_cluster(folder, ports)
+        servers = start_cluster(directory, ports)
         yield servers
     finally:
         stop_servers(servers)
         if data_dir is None:
-            shutil.rmtree(folder, ignore_errors=True)
+            shutil.rmtree(directory, ignore_errors=True)
 
 
-def require_same_cluster(folder: Path, servers: int) -> None:
-    """Raise UsageError if a folder has the data of a cluster that was founded with another number of servers.
+def require_same_cluster(directory: Path, servers: int) -> None:
+    """Raise UsageError if a directory has the data of a cluster that was founded with another number of servers.
 
     The id of a cluster is a hash of the names of its first members. So the id in the data shows their number.
     """
@@ -145,27 +145,27 @@ def require_same_cluster(folder: Path, servers: int) -> None:
     sizes_by_id = {f"{id_of(token, *server_names(size)):x}": size for size in range(1, MAX_SERVERS + 1)}
     for name in server_names(servers):
         try:
-            owner = Files().read_json(folder / name / IDENTITY, Owner)
+            owner = Files().read_json(directory / name / IDENTITY, Owner)
         except DiskError:
             continue  # no data, or damaged data, which the server reports
         size = sizes_by_id.get(owner.cluster, servers)
         if size != servers:
             raise UsageError(
-                f"invalid --servers {servers}: {folder / name} belongs to a cluster that was founded with {size};"
+                f"invalid --servers {servers}: {directory / name} belongs to a cluster that was founded with {size};"
                 f" give --servers {size} or another --data-dir; `etcdctl member add` and `remove` change the members"
             )
 
 
-def start_cluster(folder: Path, ports: Sequence[Ports], more_options: Sequence[str] = ()) -> list[ServerProcess]:
-    """Start the servers s1, s2, ... Each has its data and its log in the folder."""
+def start_cluster(directory: Path, ports: Sequence[Ports], more_options: Sequence[str] = ()) -> list[ServerProcess]:
+    """Start the servers s1, s2, ... Each has its data and its log in the directory."""
     ports_by_name = dict(zip(server_names(len(ports)), ports, strict=True))
     peer_ports = {name: own.peer for name, own in ports_by_name.items()}
     servers = []
     for name, own in ports_by_name.items():
         arguments: list[str] = []
-        for option, value in server_options(name, folder / name, own.client, peer_ports).items():
+        for option, value in server_options(name, directory / name, own.client, peer_ports).items():
             arguments += [f"--{option}", value]
-        servers.append(launch(name, local_url(own.client), folder / f"{name}.log", (*arguments, *more_options)))
+        servers.append(launch(name, local_url(own.client), directory / f"{name}.log", (*arguments, *more_options)))
     return servers
 
 

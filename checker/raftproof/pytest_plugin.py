@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from raftproof.history import ClientEvent
     from raftproof.judgement import Judgement
-    from raftproof.torture.machines import MachineResult
+    from raftproof.torture.state_machine import MachineResult
 
 
 class Judge:
@@ -88,14 +88,14 @@ def judge_fixture() -> Judge:
 
 @pytest.fixture(name="torture_machine", scope="session")
 def torture_machine_fixture() -> Callable[..., MachineResult]:
-    """Test a state machine under faults: `torture_machine(JobQueue, commands)`. A finding lets the test fail.
+    """Test a state machine under faults: `torture_machine(JobQueue, commands)`. A violation lets the test fail.
 
-    The arguments are those of `raftproof.torture.machines.torture_machine`.
+    The arguments are those of `raftproof.torture.state_machine.torture_machine`.
     """
 
     def torture(*arguments: Any, **options: Any) -> MachineResult:
         __tracebackhide__ = True
-        from raftproof.torture.machines import torture_machine
+        from raftproof.torture.state_machine import torture_machine
 
         result = torture_machine(*arguments, **options)
         if result.verdict != "not violated":

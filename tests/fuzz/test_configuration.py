@@ -15,7 +15,7 @@ election-timeout: 1000
 log-level: warn
 """,
     b'{"name": "s2", "client-cert-auth": false, "snapshot-count": 10000, "trace": "\\u0041"}',
-    b"&a name: !!str 2026-12-17\n? data-dir\n: >\n  folder\ntrace: |\n  file\ninitial-cluster-token: 'x'\n",
+    b"&a name: !!str 2026-12-17\n? data-dir\n: >\n  directory\ntrace: |\n  file\ninitial-cluster-token: 'x'\n",
 )
 
 

@@ -39,7 +39,7 @@ from raftimpl.store.requests import Put
 from tests.conftest import cases
 from tests.impl.node.driver.cluster import Nodes, in_virtual_time, nodes
 from tests.impl.node.replicas import encode_batch, new_replica
-from tests.impl.node.storage.folders import roster_of
+from tests.impl.node.storage.directories import membership_view_of
 from tests.impl.node.transport.test_tcp import snapshot_of
 from tests.support.extreme_numbers import EXTREMES, with_extreme_numbers
 from tests.support.fuzzing import FUZZ_SECONDS, fuzz
@@ -158,7 +158,7 @@ def test_connections() -> None:
         ({"question": 0, "measures_read": True}, []),
         ({"member": peer}, []),
         ({"unique_id": 9, "challenge": EpochProof(1, 0).challenge}, []),
-        ({"founder": peer}, []),
+        ({"initial_member": peer}, []),
         ({"joins_at": peer.peer_urls}, []),
         ({"token_to_confirm": 7}, []),
     ]
@@ -178,7 +178,7 @@ def test_connections() -> None:
         writer = asyncio.StreamWriter(Transport(), asyncio.StreamReaderProtocol(reader), reader, loop)
         transport = TcpTransport(Trusting(own, Storage(), ()), Storage())
         transport.driver = Listener()
-        transport.set_roster(roster_of(own))
+        transport.set_membership_view(membership_view_of(own))
         await transport.serve(reader, writer)
         await transport.close()
         writer.close()

@@ -1,4 +1,4 @@
-"""For any damage, a salvage is refused, or gives a folder that loads and has a history that the server once had."""
+"""For any damage, a salvage is refused, or gives a directory that loads and has a history that the server once had."""
 
 from pathlib import Path
 from random import Random
@@ -9,7 +9,7 @@ from raftimpl.node.errors import DiskError
 from raftimpl.node.salvage import salvage
 from raftimpl.node.storage.inspection import inspected
 from raftproof.torture.simulated.file_system import MemoryFileSystem
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 from tests.impl.node.storage.histories import COPY, PATH, Life, commands_in, contents
 from tests.support.marks import thorough
 
@@ -71,7 +71,7 @@ def loads(system: MemoryFileSystem, path: Path) -> bool:
 
 
 def check(seed: int) -> str:
-    """Damage a random folder, and check all claims about it; return the kind of the outcome."""
+    """Damage a random directory, and check all claims about it; return the kind of the outcome."""
     random = Random(seed)
     life = random_life(random)
     system = life.system
@@ -92,7 +92,7 @@ def check(seed: int) -> str:
         assert any(history[: len(saved)] == saved for history in life.histories)
         assert found.may_have_replaced_entries or final[: len(saved)] == saved
         assert not found.is_complete or saved == final
-    if found.identity and found.members:  # otherwise, an empty folder would be created anew
+    if found.identity and found.members:  # otherwise, an empty directory would be created anew
         assert loads(system, PATH) == (not found.damage)
     if not found.log.last_index:
         return "nothing"

@@ -15,12 +15,12 @@ from raftimpl.node.storage.wal import (
     record_at,
 )
 from raftproof.torture.simulated.file_system import MemoryFileSystem
-from tests.impl.node.storage.test_wal import FOLDER, IDENTITY, SYNCED, empty_log
+from tests.impl.node.storage.test_wal import DIRECTORY, IDENTITY, SYNCED, empty_log
 from tests.impl.node.storage.writes import some_writes
 from tests.support.extreme_numbers import with_extreme_numbers
 from tests.support.fuzzing import fuzz
 
-SEGMENT = str(FOLDER / "0001.wal")
+SEGMENT = str(DIRECTORY / "0001.wal")
 
 
 def synced_log(writes: int) -> MemoryFileSystem:
@@ -36,7 +36,7 @@ def synced_log(writes: int) -> MemoryFileSystem:
 
 
 def opened(system: MemoryFileSystem) -> WriteAheadLog:
-    return WriteAheadLog(Files(system), FOLDER, SYNCED, IDENTITY)
+    return WriteAheadLog(Files(system), DIRECTORY, SYNCED, IDENTITY)
 
 
 def load(system: MemoryFileSystem, segment: bytes) -> DurableState:

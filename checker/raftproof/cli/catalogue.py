@@ -58,8 +58,12 @@ USES = {
         Command("serve", "serve.serve", "Run one server of a cluster"),
         Command("snapshot status", "snapshot.command.status", "Verify a backup"),
         Command("snapshot restore", "snapshot.command.restore", "Create a server of a new cluster from a backup"),
-        Command("data inspect", "data.command.inspect", "Find the damage in data folders, and tell what would be lost"),
-        Command("data salvage", "data.command.salvage", "Copy the usable data of a damaged folder, for a new cluster"),
+        Command(
+            "data inspect", "data.command.inspect", "Find the damage in data directories, and tell what would be lost"
+        ),
+        Command(
+            "data salvage", "data.command.salvage", "Copy the usable data of a damaged directory, for a new cluster"
+        ),
         Command("torture", "torture.command.torture", "Run clusters under faults, and judge their behaviour"),
     ),
 }
@@ -84,9 +88,9 @@ GROUPS = {
 
     To take a backup of a running cluster, use `etcdctl snapshot save FILE`.
     """,
-    "data": """Inspect the data folders of stopped servers, or salvage a damaged one.
+    "data": """Inspect the data directories of stopped servers, or salvage a damaged one.
 
-    Both commands work for `raftproof serve` and for nodes of the library. Neither changes the folder that it reads.
+    Both commands work for `raftproof serve` and for nodes of the library. Neither changes the directory that it reads.
     """,
 }
 """The help of each group of commands, in the form of a command's docstring."""

@@ -32,7 +32,7 @@ MONITORING = OptionGroup("Monitoring")
 
 OPTIONS = {
     "name": SERVER.option("NAME", "Name of this server. [default: default]"),
-    "data-dir": SERVER.option("DIR", "Folder for the data. [default: NAME.raftproof]"),
+    "data-dir": SERVER.option("DIR", "Directory for the data. [default: NAME.raftproof]"),
     "listen-client-urls": SERVER.option(
         URLS, "Addresses for clients. [default: http://localhost:2379]", "--listen-client-urls", "--listen-client"
     ),

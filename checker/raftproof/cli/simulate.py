@@ -18,7 +18,7 @@ from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
 from raftproof.errors import UsageError
-from raftproof.files import require_folder, require_writable, write_file
+from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
 from raftproof.raft.selection import select_properties
@@ -80,7 +80,7 @@ def simulate(
     if walks is None:
         walks = max(1, DEFAULT_TOTAL_STEPS // max(steps, 1))
     require_writable(json, trace)
-    require_folder(save, "--save")
+    require_directory(save, "--save")
     if model is not None:
         refuse_for_model(context, {"model", "only", "seed", "steps", "walks", "max_seconds", "json", "save"})
         return simulate_model(model, only, json, save, seed=seed, steps=steps, walks=walks, max_seconds=max_seconds)

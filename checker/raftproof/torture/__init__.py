@@ -9,5 +9,5 @@ leases and watches. Start reading at `runs.py`. In a run,
 4. the faults end, and `checks` judges the history, the servers' trace (`trace_merge`) and their stores.
 
 `series` repeats this with further seeds. `mutants` has broken servers, which show that the checks find bugs.
-`machines` runs a state machine of your own in such a cluster.
+`state_machine` runs a state machine of your own in such a cluster.
 """

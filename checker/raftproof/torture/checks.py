@@ -25,7 +25,7 @@ CONFIGURATIONS_PER_EVENT = 100
 T = TypeVar("T")
 
 
-class Finding(NamedTuple):
+class TortureViolation(NamedTuple):
     """A check that did not pass."""
 
     check: str
@@ -54,24 +54,24 @@ async def poll_until_gone(problem: Callable[[], Awaitable[T]], timeout_s: float)
     return found
 
 
-def judge_files(folder: Path, changes: Changes | None = None) -> Iterator[Finding]:
-    """Judge the trace of the servers, then the history of the clients, in a folder.
+def judge_files(directory: Path, changes: Changes | None = None) -> Iterator[TortureViolation]:
+    """Judge the trace of the servers, then the history of the clients, in a directory.
 
     After an outage, many writes that have timed out take effect at once. The store's `changes` tell their order.
     If a faulty store fits no order, there can be too many to try. Then the history is inconclusive.
     """
     try:
-        trace = judge_trace(folder / TRACE_FILE)
+        trace = judge_trace(directory / TRACE_FILE)
     except FormatError as error:
-        yield Finding("trace", f"contradictory trace: {error}")
+        yield TortureViolation("trace", f"contradictory trace: {error}")
     else:
         if not trace.is_accepted:
-            yield Finding("trace", str(trace), trace.verdict == "inconclusive")
-    file = folder / HISTORY_FILE
+            yield TortureViolation("trace", str(trace), trace.verdict == "inconclusive")
+    file = directory / HISTORY_FILE
     limit = max(MIN_CONFIGURATIONS, CONFIGURATIONS_PER_EVENT * file.read_bytes().count(b"\n"))
     history = judge_history(file, format="json", model=Etcd(likely_changes=changes), max_configurations=limit)
     if not history.is_accepted:
-        yield Finding("history", str(history), history.verdict == "inconclusive")
+        yield TortureViolation("history", str(history), history.verdict == "inconclusive")
 
 
 def changes_of(replicas: Sequence[Replica]) -> Changes | None:
@@ -82,7 +82,7 @@ def changes_of(replicas: Sequence[Replica]) -> Changes | None:
     return {revision: changes_at(store, revision) for revision in range(2, store.revision + 1)}
 
 
-def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Iterator[Finding]:
+def store_violations(replicas: Sequence[Replica], history: HistoryRecorder) -> Iterator[TortureViolation]:
     """Yield the differences between the servers' replicas after a run, then the wrong writes and reads."""
     compared: dict[str, Sequence[object]] = {
         "hashes of the stores": [replica.machine.store.hash() for replica in replicas],
@@ -91,7 +91,7 @@ def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Ite
     }
     for name, values in compared.items():
         if any(value != values[0] for value in values):
-            yield Finding("stores", f"the {name} differ at the end: {values}")
+            yield TortureViolation("stores", f"the {name} differ at the end: {values}")
     if replicas:
         store = max(replicas, key=lambda replica: replica.applied_index).machine.store
         yield from missing_writes(history.successful, store)
@@ -99,7 +99,7 @@ def store_findings(replicas: Sequence[Replica], history: HistoryRecorder) -> Ite
         yield from wrong_reads(history, store)
 
 
-def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> Iterator[Finding]:
+def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> Iterator[TortureViolation]:
     """Yield the first acknowledged write that the store does not have at the acknowledged revision."""
     for write in acknowledged:
         written = written_keys(write.operation, write.result)
@@ -108,18 +108,20 @@ def missing_writes(acknowledged: Sequence[CompletedOperation], store: Store) -> 
         stored = changes_at(store, write.revision)
         if not written.items() <= stored.items():
             subject = f"line {write.line} of the history: write of {written} at revision {write.revision}"
-            yield Finding("acknowledged writes", f"{subject} was acknowledged; the store has: {stored or 'nothing'}")
+            yield TortureViolation(
+                "acknowledged writes", f"{subject} was acknowledged; the store has: {stored or 'nothing'}"
+            )
             return
 
 
-def repeated_writes(store: Store) -> Iterator[Finding]:
+def repeated_writes(store: Store) -> Iterator[TortureViolation]:
     """Yield the first request that has taken effect twice. Clients never send a value again."""
     first_revisions: dict[str, int] = {}
     for revision in range(2, store.revision + 1):
         for key, value in changes_at(store, revision).items():
             if value is not None and (first := first_revisions.setdefault(value, revision)) != revision:
                 subject = f"{key} = {value} was requested once"
-                yield Finding("repeated writes", f"{subject}, and written at revisions {first} and {revision}")
+                yield TortureViolation("repeated writes", f"{subject}, and written at revisions {first} and {revision}")
                 return
 
 
@@ -129,7 +131,7 @@ def changes_at(store: Store, revision: int) -> dict[str, str | None]:
     return {event.kv.key.decode(): None if event.is_deletion else event.kv.value.decode() for event in events}
 
 
-def wrong_reads(history: HistoryRecorder, store: Store) -> Iterator[Finding]:
+def wrong_reads(history: HistoryRecorder, store: Store) -> Iterator[TortureViolation]:
     """Yield the first read whose result differs from the store at the revision of its response."""
     for read in history.successful:
         request = read.operation.request
@@ -142,5 +144,5 @@ def wrong_reads(history: HistoryRecorder, store: Store) -> Iterator[Finding]:
             stored = error.text
         if stored != read.result:
             subject = f"line {read.line} of the history: read at revision {read.revision} returned {read.result}"
-            yield Finding("reads of the past", f"{subject}; the store had: {stored}")
+            yield TortureViolation("reads of the past", f"{subject}; the store had: {stored}")
             return

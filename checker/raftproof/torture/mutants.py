@@ -172,7 +172,7 @@ class ListsRequestedRoles(Node[StoreMachine]):
     """A new member is listed as a voter at once, but only promoted if it is less than a heartbeat behind."""
 
     def members(self) -> tuple[Member, ...]:
-        return tuple(self.driver.roster.members.values())
+        return tuple(self.driver.membership_view.members.values())
 
     async def promote_member(self, member: int | str) -> None:
         read_s = await self.driver.measure_read()
@@ -184,7 +184,7 @@ class RefusesUnknownMembers(TcpTransport):
     """A server that has missed the addition of a member refuses its connections."""
 
     def _expected_sender(self, handshake: Handshake, has_met: bool) -> Member:
-        if handshake.sender not in self.roster.contacts():
+        if handshake.sender not in self.membership_view.contacts():
             raise PeerError(f"server {handshake.sender} is unknown")
         return super()._expected_sender(handshake, has_met)
 
@@ -201,8 +201,8 @@ class ObeysUncommittedRemoval(TcpTransport):
         return super()._expected_sender(handshake, has_met)
 
 
-class AdmitsEmptyFolders(TcpTransport):
-    """A server does not tell a founder with an empty data folder that it has run before."""
+class AdmitsEmptyDirectories(TcpTransport):
+    """A server does not tell an initial member with an empty data directory that it has run before."""
 
     def _seen_servers(self) -> frozenset[int]:
         return frozenset()
@@ -277,13 +277,13 @@ DRIVER_MUTANTS: Mapping[str, type[Any]] = {
     "keeps-store-at-snapshot": KeepsStoreAtSnapshot,
     "forgets-sessions-at-snapshot": ForgetsSessionsAtSnapshot,
     "never-ends-leases": NeverEndsLeases,
-    "tells-no-watches": NotifiesNoWatches,
+    "notifies-no-watches": NotifiesNoWatches,
     "skips-syncs": SkipsSyncs,
     "forgets-commit-index": ForgetsCommitIndex,
     "lists-requested-roles": ListsRequestedRoles,
     "refuses-unknown-members": RefusesUnknownMembers,
     "obeys-uncommitted-removal": ObeysUncommittedRemoval,
-    "admits-empty-folders": AdmitsEmptyFolders,
+    "admits-empty-directories": AdmitsEmptyDirectories,
     "appends-stale-changes": AppendsStaleChanges,
     "compacts-during-transfer": CompactsDuringTransfer,
     "limits-restore-time": LimitsRestoreTime,

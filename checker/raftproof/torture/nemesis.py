@@ -56,7 +56,7 @@ class Fault(NamedTuple):
                 return {(self.victim, self.other)}
             case "cut":
                 return {(self.victim, self.other), (self.other, self.victim)}
-            case "deafness":
+            case "inbound partition":
                 return {(server, self.victim) for server in range(servers)}
             case "partition":
                 others = [server for server in range(servers) if server != self.victim]

@@ -22,11 +22,11 @@ from raftproof.torture.checks import (
     HISTORY_FILE,
     LOG_FILE,
     TRACE_FILE,
-    Finding,
+    TortureViolation,
     changes_of,
     judge_files,
     poll_until_gone,
-    store_findings,
+    store_violations,
 )
 from raftproof.torture.mutants import ServerMutant
 from raftproof.torture.nemesis import Fault, schedule
@@ -59,7 +59,7 @@ LOAD_PAUSE_S = 0.03
 
 
 @dataclass(frozen=True)
-class Plan:
+class TorturePlan:
     """The parameters of a run."""
 
     seed: int
@@ -104,9 +104,9 @@ class TortureRun:
     seed: int
     repeat: tuple[str, ...]
     """The command that repeats it."""
-    folder: Path
+    directory: Path
     """The place of its history, its trace, its list of faults, and its logs."""
-    findings: Sequence[Finding]
+    violations: Sequence[TortureViolation]
     operations: Counter[str]
     """The requests of clients, by function."""
     outcomes: Counter[str]
@@ -121,9 +121,9 @@ class TortureRun:
 
     @property
     def verdict(self) -> Verdict:
-        if any(not finding.is_inconclusive for finding in self.findings):
+        if any(not violation.is_inconclusive for violation in self.violations):
             return "violated"
-        return "inconclusive" if self.findings else "not violated"
+        return "inconclusive" if self.violations else "not violated"
 
 
 def verdict_of_runs(runs: Sequence[TortureRun]) -> Verdict:
@@ -134,37 +134,41 @@ def verdict_of_runs(runs: Sequence[TortureRun]) -> Verdict:
     return "not violated" if verdicts == {"not violated"} else "inconclusive"
 
 
-def torture(plan: Plan, folder: Path, max_findings: int | None = None) -> TortureRun:
-    """Run a cluster, write its files to a folder, and judge them.
+def torture(plan: TorturePlan, directory: Path, max_violations: int | None = None) -> TortureRun:
+    """Run a cluster, write its files to a directory, and judge them.
 
-    Stop judging after `max_findings`: explaining a finding can take longer than finding it.
+    Stop judging after `max_violations`: explaining a violation can take longer than finding it.
     """
     started = time.monotonic()
-    folder.mkdir(parents=True, exist_ok=True)
-    run = virtual_time.run(simulate(plan, folder)) if plan.seconds is None else asyncio.run(run_cluster(plan, folder))
-    findings = list(islice(chain(run.findings, judge_files(folder, run.changes)), max_findings))
-    return replace(run, findings=findings, seconds=time.monotonic() - started)
+    directory.mkdir(parents=True, exist_ok=True)
+    run = (
+        virtual_time.run(simulate(plan, directory))
+        if plan.seconds is None
+        else asyncio.run(run_cluster(plan, directory))
+    )
+    violations = list(islice(chain(run.violations, judge_files(directory, run.changes)), max_violations))
+    return replace(run, violations=violations, seconds=time.monotonic() - started)
 
 
-def with_fewest_faults(plan: Plan, folder: Path) -> TortureRun:
+def with_fewest_faults(plan: TorturePlan, directory: Path) -> TortureRun:
     """Repeat a simulated violation with as few of the first faults as possible, found by bisection."""
     too_few = -1
     enough = len(plan.schedule)
     while too_few + 1 < enough:
         tried = (too_few + enough) // 2
-        if torture(replace(plan, faults=tried), folder, max_findings=1).verdict == "violated":
+        if torture(replace(plan, faults=tried), directory, max_violations=1).verdict == "violated":
             enough = tried
         else:
             too_few = tried
-    return torture(replace(plan, faults=enough), folder)
+    return torture(replace(plan, faults=enough), directory)
 
 
-async def simulate(plan: Plan, folder: Path) -> TortureRun:
-    with logging_to(folder / LOG_FILE):
-        return await run_cluster(plan, folder)
+async def simulate(plan: TorturePlan, directory: Path) -> TortureRun:
+    with logging_to(directory / LOG_FILE):
+        return await run_cluster(plan, directory)
 
 
-async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
+async def run_cluster(plan: TorturePlan, directory: Path) -> TortureRun:
     """Run a cluster with clients and faults; check that it recovers; write the files of the run."""
     loop = asyncio.get_running_loop()
     history = HistoryRecorder(loop.time)
@@ -174,7 +178,7 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
         build = plan.mutant.build if plan.mutant else Build()
         cluster = VirtualCluster(plan.random_seed, plan.servers, build, history, SIMULATED_FAULT_KINDS)
     else:
-        cluster = RealCluster(folder, plan.servers, plan.mutant.name if plan.mutant else None, REAL_FAULT_KINDS)
+        cluster = RealCluster(directory, plan.servers, plan.mutant.name if plan.mutant else None, REAL_FAULT_KINDS)
 
     def client(number: int) -> WorkloadClient:
         return WorkloadClient(number, Random(f"{plan.random_seed}/client {number}"), cluster, history)
@@ -186,20 +190,20 @@ async def run_cluster(plan: Plan, folder: Path) -> TortureRun:
             tasks.create_task(cluster.inject_faults(faults))
             for number in range(CLIENTS):
                 tasks.create_task(client(number).run(end))
-        findings = [finding async for finding in recovery_findings(cluster, client(FINAL_CLIENT))]
+        violations = [violation async for violation in recovery_violations(cluster, client(FINAL_CLIENT))]
     finally:
         replicas = await cluster.end()
     parts = [trace.splitlines(keepends=True) for trace in cluster.traces()]
     trace = list(merge_traces(parts, cluster.names[: plan.servers], " ".join(plan.command)))
     cluster.counts.update(count_events(trace))
-    (folder / HISTORY_FILE).write_bytes(b"".join(history.lines))
-    (folder / TRACE_FILE).write_bytes(b"".join(trace))
-    (folder / FAULTS_FILE).write_text("".join(f"{fault}\n" for fault in faults), encoding="utf-8")
+    (directory / HISTORY_FILE).write_bytes(b"".join(history.lines))
+    (directory / TRACE_FILE).write_bytes(b"".join(trace))
+    (directory / FAULTS_FILE).write_text("".join(f"{fault}\n" for fault in faults), encoding="utf-8")
     return TortureRun(
         seed=plan.seed,
         repeat=plan.command,
-        folder=folder,
-        findings=[*cluster.findings, *findings, *store_findings(replicas, history)],
+        directory=directory,
+        violations=[*cluster.violations, *violations, *store_violations(replicas, history)],
         changes=changes_of(replicas),
         operations=history.functions,
         outcomes=history.outcomes,
@@ -229,28 +233,32 @@ async def heal_under_load(cluster: VirtualCluster, client: WorkloadClient) -> li
     return lagging
 
 
-async def recovery_findings(cluster: VirtualCluster | RealCluster, client: WorkloadClient) -> AsyncIterator[Finding]:
-    """End all faults; yield a finding for each part that does not recover."""
+async def recovery_violations(
+    cluster: VirtualCluster | RealCluster, client: WorkloadClient
+) -> AsyncIterator[TortureViolation]:
+    """End all faults; yield a violation for each part that does not recover."""
     if isinstance(cluster, RealCluster):
         await cluster.heal()
     elif lagging := await heal_under_load(cluster, client):
         after = f"after {cluster.catch_up_timeout_s:.0f} s of writes without faults"
-        cluster.findings.append(Finding("catch-up", f"{after}, {', '.join(lagging)}"))  # before its consequences
+        cluster.violations.append(
+            TortureViolation("catch-up", f"{after}, {', '.join(lagging)}")
+        )  # before its consequences
     timeout_s = cluster.recovery_timeout_s
     for server in range(cluster.servers):
         if await poll_until_gone(partial(client.fails_to_write, server), timeout_s):
-            yield Finding(
+            yield TortureViolation(
                 "liveness", f"after {timeout_s:g} s without faults no write succeeds at {cluster.name_of(server)}"
             )
             return
         if await client.perform(get_all(), server) is None:
-            yield Finding("liveness", f"no read succeeds at {cluster.name_of(server)}")
+            yield TortureViolation("liveness", f"no read succeeds at {cluster.name_of(server)}")
             return
     leases = await poll_until_gone(cluster.leases, timeout_s)
     if leases:
-        yield Finding("leases", f"leases {leases} did not expire without keep-alive requests")
+        yield TortureViolation("leases", f"leases {leases} did not expire without keep-alive requests")
     indexes = await poll_until_gone(cluster.different_indexes, timeout_s)
     if indexes:
-        yield Finding("stores", f"the servers do not reach the same applied index: {indexes}")
+        yield TortureViolation("stores", f"the servers do not reach the same applied index: {indexes}")
     for server in range(cluster.servers):  # these reads put the final state of each server into the history
         await client.perform(get_all(), server)

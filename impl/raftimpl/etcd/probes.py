@@ -37,7 +37,9 @@ async def probe(backend: Backend, request: HttpRequest) -> HttpResponse:
         body = written({"health": "false" if reason else "true", "reason": reason})
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, body) if reason else HttpResponse(HTTPStatus.OK, body.encode())
     failures = {check: await failure_of(backend, check) for check in CHECKS[request.path] if check not in excluded}
-    lines = "".join(f"[-]{check} failed: {why}\n" if why else f"[+]{check} ok\n" for check, why in failures.items())
+    lines = "".join(
+        f"[-]{check} failed: {reason}\n" if reason else f"[+]{check} ok\n" for check, reason in failures.items()
+    )
     if any(failures.values()):
         return plain(HTTPStatus.SERVICE_UNAVAILABLE, lines)
     return plain(HTTPStatus.OK, f"{lines}ok" if "verbose" in query else "ok")

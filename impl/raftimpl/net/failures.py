@@ -33,6 +33,6 @@ class RateLimitedWarning:
         if monotonic() < self._due:
             self._suppressed += 1
             return
-        logger.warning(self._event, **fields, untold=self._suppressed)
+        logger.warning(self._event, **fields, suppressed=self._suppressed)
         self._due = monotonic() + WARNING_INTERVAL_S
         self._suppressed = 0

@@ -1,9 +1,9 @@
 """Descriptors that a forked child does not keep: "close on fork", which Linux lacks.
 
-A child that kept them would hold the lock of the data folder, the port, connections and deleted files after the death
-of its parent. In the child, each of them becomes /dev/null. It is not closed, because the child's copies of our objects
-still have its number, and must never close or change a later file with that number. The parent notices nothing: its
-lock and its entries in epoll belong to the open files, which stay open.
+A child that kept them would hold the lock of the data directory, the port, connections and deleted files after the
+death of its parent. In the child, each of them becomes /dev/null. It is not closed, because the child's copies of our
+objects still have its number, and must never close or change a later file with that number. The parent notices nothing:
+its lock and its entries in epoll belong to the open files, which stay open.
 """
 
 import os

@@ -7,7 +7,7 @@ The names in `__all__` are public. The layers behind them, from the top; each im
     transport/               TCP and TLS between nodes, and the admission of peers
     driver/                  runs the core; `driver.interfaces` defines its disk and its transport
     configuration            the options, and the members of a new cluster
-    storage/, membership     the data folder, with the log and the snapshots; the rules for changes of the members
+    storage/, membership     the data directory, with the log and the snapshots; the rules for changes of the members
     replica                  applies each batch of commands once to the state machine
     machine, request_ids, records, errors, limits
 """

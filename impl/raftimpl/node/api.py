@@ -26,7 +26,7 @@ from raftimpl.node.errors import (
     RequestRefusedError,
 )
 from raftimpl.node.limits import Limits, Timing
-from raftimpl.node.membership import Roster
+from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
@@ -42,7 +42,7 @@ class Parts(NamedTuple):
 
     raft: type[Raft] = Raft
     driver: type[Driver] = Driver
-    folder: type[DataDir] = DataDir
+    directory: type[DataDir] = DataDir
     transport: type[TcpTransport] = TcpTransport
     listener: type[Listener] = Listener
     system: SystemCalls = SYSTEM_CALLS
@@ -76,7 +76,7 @@ class Node(Generic[Machine]):
     name or by its id.
 
     Attributes:
-        configuration: With the members that its data folder has.
+        configuration: With the members that its data directory has.
         driver: Its inner state, for simulations and tests. It is not part of the public API.
     """
 
@@ -107,15 +107,16 @@ class Node(Generic[Machine]):
         limits: Limits | None = None,
         force_new_cluster: bool = False,
     ) -> "Node[Machine]":
-        """Start a node, with the state in its data folder. It does not wait for a leader.
+        """Start a node, with the state in its data directory. It does not wait for a leader.
 
         Args:
             machine: The class of your `StateMachine`, or any function that returns a new one.
             name: The name of this node.
             peers: The URL of each first member by its name, with this one: "http://host:port", with `tls` "https://".
-                Once the data folder exists, it has the members, and these only tell where they are. If this node's
+                Once the data directory exists, it has the members, and these only tell where they are. If this node's
                 URL has changed, it tells the cluster.
-            data_dir: The folder for the log and the snapshots. It is created at the first start, and must then be kept.
+            data_dir: The directory for the log and the snapshots. It is created at the first start, and must then be
+                kept.
             join: Whether the first start joins a running cluster, after `add_member`. `peers` then needs this node and
                 at least one other.
             listen: The URL to listen on, if not the one in `peers`, such as "http://0.0.0.0:2380".
@@ -130,8 +131,8 @@ class Node(Generic[Machine]):
 
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
-            DiskError: The data folder is unusable.
-            StateMachineError: The machine has failed on the snapshot or the commands in the data folder.
+            DiskError: The data directory is unusable.
+            StateMachineError: The machine has failed on the snapshot or the commands in the data directory.
         """
         configuration = bootstrap.configuration_for(name, peers, data_dir, listen, tls, token, join)._replace(
             timing=bootstrap.valid(timing or Timing(), Timing),
@@ -146,16 +147,23 @@ class Node(Generic[Machine]):
     ) -> "Node[Machine]":
         """Like `start`, for a program that makes the configuration itself, as the etcd server does."""
         system = parts.system
-        members, is_new = await bootstrap.identity(machine, configuration, parts.folder, system)
+        members, is_new = await bootstrap.identity(machine, configuration, parts.directory, system)
         configuration = configuration._replace(members=members)
         async with AsyncExitStack() as stack:
-            folder = stack.enter_context(closing(parts.folder.create_or_open(configuration.data_dir, members, system)))
-            bootstrap.log_opened(folder, configuration.data_dir, is_new)
+            directory = stack.enter_context(
+                closing(parts.directory.create_or_open(configuration.data_dir, members, system))
+            )
+            bootstrap.log_opened(directory, configuration.data_dir, is_new)
             tls = configuration.tls
             dialer = Dialer(
-                members, folder, configuration.client_urls, client_context(tls), system.random, configuration.given_urls
+                members,
+                directory,
+                configuration.client_urls,
+                client_context(tls),
+                system.random,
+                configuration.given_urls,
             )
-            transport = parts.transport(dialer, folder, tls.context() if tls else None, parts.listener)
+            transport = parts.transport(dialer, directory, tls.context() if tls else None, parts.listener)
             stack.push_async_callback(transport.close)
             try:
                 await transport.listen([(url.host, url.port) for url in configuration.listen_urls])
@@ -169,12 +177,14 @@ class Node(Generic[Machine]):
             limits = configuration.limits
             # All options are passed, as in the proof of the code: it says nothing about the defaults of other rules.
             pre_vote = configuration.pre_vote
-            raft = parts.raft(members.founders, limits.append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote)
+            raft = parts.raft(
+                members.initial_size, limits.append_entries, MAX_APPEND_BYTES, spares=0, pre_vote=pre_vote
+            )
             driver = parts.driver(
                 raft,
                 members.number,
                 machine,
-                folder,
+                directory,
                 transport,
                 timing,
                 limits,
@@ -186,7 +196,7 @@ class Node(Generic[Machine]):
             resources = stack.pop_all()
         node = cls(configuration, driver, transport, resources)
         if has_moved:
-            resources.callback(asyncio.create_task(node._changes.publish_move(folder)).cancel)
+            resources.callback(asyncio.create_task(node._changes.publish_move(directory)).cancel)
         return node
 
     async def _run(self, resources: AsyncExitStack) -> None:
@@ -201,7 +211,7 @@ class Node(Generic[Machine]):
             published = self.driver.replica.members.get(me.number)
             with suppress(RequestFailedError):
                 if published and published.name != me.name:
-                    await self._changes.commit(lambda roster: membership.naming(roster, me.id, me.name))
+                    await self._changes.commit(lambda view: membership.naming(view, me.id, me.name))
                 elif not self.is_learner:
                     return
                 elif published and not published.is_learner:
@@ -223,7 +233,7 @@ class Node(Generic[Machine]):
             await self.driver.wait_for_change()
 
     async def stop(self, transfer: bool = True) -> None:
-        """Stop, and release the port and the data folder. Raises like `wait_stopped`.
+        """Stop, and release the port and the data directory. Raises like `wait_stopped`.
 
         With `transfer`, a leader first lets another node lead, so that clients need not wait for an election.
         """
@@ -315,7 +325,7 @@ class Node(Generic[Machine]):
         state = self.driver.state
         if self.driver.is_stopping:
             return Leadership(state.current_term, None, False)
-        leader = None if state.leader_id is None else self.driver.roster.members.get(state.leader_id)
+        leader = None if state.leader_id is None else self.driver.membership_view.members.get(state.leader_id)
         return Leadership(state.current_term, leader, self.driver.is_leader)
 
     async def watch_leadership(self) -> AsyncIterator[Leadership]:
@@ -330,8 +340,8 @@ class Node(Generic[Machine]):
 
     async def transfer_leadership(self, to: int | str) -> None:
         """Let a voter lead; return when another node does (thesis 3.10). Only the leader accepts this request."""
-        number = self.driver.roster.find(to).number
-        if number not in self.driver.roster.configuration.voters:
+        number = self.driver.membership_view.find(to).number
+        if number not in self.driver.membership_view.configuration.voters:
             raise RequestRefusedError(Reason.NOT_A_VOTER, str(to))
         await self.driver.move_leader(number)
 
@@ -372,20 +382,20 @@ class Node(Generic[Machine]):
     def cluster_id(self) -> int:
         """The id of the cluster, an unsigned 64-bit number. Its first leader chooses it at random.
 
-        Until this node has applied that entry, and in a cluster that an earlier version has founded, the id derives
-        from the names of the first members and the token.
+        Until this node has applied that entry, and in a cluster that an earlier version has bootstrapped, the id
+        derives from the names of the first members and the token.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id
 
     def members(self) -> tuple[Member, ...]:
         """Return the members as this node knows them, ordered by id. After `read`, they are up to date."""
-        return self.driver.roster.listed()
+        return self.driver.membership_view.listed()
 
     @property
     def is_learner(self) -> bool:
         """Whether this node does not vote. A new one does not until it has caught up."""
-        return self.driver.state.id not in self.driver.roster.configuration.all_voters
+        return self.driver.state.id not in self.driver.membership_view.configuration.all_voters
 
     def client_urls(self, member: Member) -> tuple[str, ...]:
         """Return the `client_urls` in the configuration of a member, if it has announced them."""
@@ -400,23 +410,23 @@ class Node(Generic[Machine]):
         id = self.driver.random.randrange(1, 2**64)
         valid = valid_urls(*urls)
         most = self.configuration.max_learners
-        added = await self._changes.commit(lambda roster: membership.addition(roster, id, valid, learner, most))
+        added = await self._changes.commit(lambda view: membership.addition(view, id, valid, learner, most))
         return replace(added.member, is_learner=True)
 
     async def promote_member(self, member: int | str) -> None:
         """Make a learner a voter. That is refused until it has caught up."""
         read_s = await self._changes.measure_read(member)
         timeout_s = self.driver.timing.election_timeout
-        await self._changes.commit(lambda roster: membership.promotion(roster, member, read_s, timeout_s))
+        await self._changes.commit(lambda view: membership.promotion(view, member, read_s, timeout_s))
 
     async def remove_member(self, member: int | str) -> None:
         """Remove a member for good. It stops with RemovedError."""
-        await self._changes.commit(lambda roster: membership.removal(roster, member))
+        await self._changes.commit(lambda view: membership.removal(view, member))
 
     async def update_member(self, member: int | str, *urls: str) -> None:
         """Change the URLs of a member."""
         valid = valid_urls(*urls)
-        await self._changes.commit(lambda roster: membership.update(roster, member, valid))
+        await self._changes.commit(lambda view: membership.update(view, member, valid))
 
     async def change_voters(self, add: Collection[int | str] = (), remove: Collection[int | str] = ()) -> None:
         """Promote some learners and remove some voters in one step, by joint consensus (section 6 of the paper).
@@ -432,7 +442,7 @@ class Node(Generic[Machine]):
         reads_s = await asyncio.gather(*map(self._changes.measure_read, add))
         timeout_s = self.driver.timing.election_timeout
 
-        def decide(roster: Roster) -> JointChange:
-            return membership.joint_change(roster, dict(zip(add, reads_s, strict=True)), remove, timeout_s)
+        def decide(view: MembershipView) -> JointChange:
+            return membership.joint_change(view, dict(zip(add, reads_s, strict=True)), remove, timeout_s)
 
         await self._changes.commit(decide)

@@ -1,4 +1,4 @@
-"""The ways in which a server becomes a member at its start: it founds a cluster, joins one, or survives one."""
+"""The ways in which a server becomes a member at its start: it bootstraps a cluster, joins one, or survives one."""
 
 import asyncio
 import inspect
@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from raftimpl.core.types import Configuration, Persist, Snapshot
 from raftimpl.logs import logger
 from raftimpl.net.tls import TlsFiles
-from raftimpl.node.configuration import NodeConfiguration, at_new_urls, founders, parse_url, urls_by_name
+from raftimpl.node.configuration import NodeConfiguration, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.driver.snapshotter import replica_from_disk
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.replica import NewMachine, Replica
-from raftimpl.node.storage.data_dir import DataDir, Members, is_new_folder, recorded_members, require_not_salvaged
+from raftimpl.node.storage.data_dir import DataDir, Members, is_new_directory, recorded_members, require_not_salvaged
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
 from raftimpl.node.transport.dialer import NO_EPOCHS, ask
 from raftimpl.node.transport.protocol import VERSION, Handshake, HandshakeAnswer
@@ -28,7 +28,7 @@ from raftimpl.node.transport.tls import client_context, require_usable
 Numbers = TypeVar("Numbers", Timing, Limits)
 
 NO_SERVER = -1
-"""The sender and the receiver of the questions of a server without a data folder."""
+"""The sender and the receiver of the questions of a server without a data directory."""
 
 JOIN_ATTEMPTS = 3
 
@@ -43,7 +43,7 @@ def configuration_for(
     joins: bool = False,
     system: SystemCalls = SYSTEM_CALLS,
 ) -> NodeConfiguration:
-    """Return the configuration for the arguments of `Node.start` and its data folder. Raises ConfigurationError."""
+    """Return the configuration for the arguments of `Node.start` and its data directory. Raises ConfigurationError."""
     if not (isinstance(peers, Mapping) and all(isinstance(text, str) and text for text in (*peers, *peers.values()))):
         raise ConfigurationError(f"invalid peers {peers!r}: expected URLs by name, such as {{'a': 'http://host:2380'}}")
     if name not in peers:
@@ -61,11 +61,11 @@ def configuration_for(
     if tls:
         tls = TlsFiles(Path(tls.cert), Path(tls.key), Path(tls.trusted_ca) if tls.trusted_ca else None)
         require_usable(tls, "tls: {}")
-    given = founders("peers", urls, name, token)
+    given = initial_members("peers", urls, name, token)
     recorded = recorded_members(data_dir, system)
     if recorded and recorded.me.name != name:
         raise ConfigurationError(
-            f"{data_dir} belongs to {recorded.me.name}, not {name}: each node needs its own folder"
+            f"{data_dir} belongs to {recorded.me.name}, not {name}: each node needs its own directory"
         )
     members = at_new_urls(recorded, given) if recorded else given
     return NodeConfiguration(
@@ -92,9 +92,9 @@ def valid(numbers: Numbers, kind: type[Numbers]) -> Numbers:
 
 
 async def identity(
-    new_machine: NewMachine, configuration: NodeConfiguration, folder_class: type[DataDir], system: SystemCalls
+    new_machine: NewMachine, configuration: NodeConfiguration, directory_class: type[DataDir], system: SystemCalls
 ) -> tuple[Members, bool]:
-    """Return the identity with which a server opens its data folder, and whether that is a new one."""
+    """Return the identity with which a server opens its data directory, and whether that is a new one."""
     if not callable(new_machine):
         raise ConfigurationError(f"invalid machine {new_machine!r}: expected its class, not an instance")
     try:
@@ -102,33 +102,34 @@ async def identity(
             inspect.signature(new_machine).bind()
     except TypeError as error:
         raise ConfigurationError(f"invalid machine: {error}: expected a class or function without arguments") from None
-    Replica(new_machine)  # a wrong machine must not found or join a cluster
+    Replica(new_machine)  # a wrong machine must not bootstrap or join a cluster
     members = configuration.members
-    if is_new_folder(configuration.data_dir, system):
+    if is_new_directory(configuration.data_dir, system):
         return await first_identity(configuration), True
     if configuration.force_new_cluster:
-        with closing(folder_class.create_or_open(configuration.data_dir, members, system)) as folder:
-            members = await force_new_cluster(folder, members, new_machine, has_moved(configuration, system))
+        with closing(directory_class.create_or_open(configuration.data_dir, members, system)) as directory:
+            members = await force_new_cluster(directory, members, new_machine, has_moved(configuration, system))
     require_not_salvaged(configuration.data_dir, system)
     return members, False
 
 
 async def first_identity(configuration: NodeConfiguration) -> Members:
-    """Return the identity for a new data folder, after asking the other servers. Raises ConfigurationError."""
+    """Return the identity for a new data directory, after asking the other servers. Raises ConfigurationError."""
     if configuration.force_new_cluster:
         raise ConfigurationError(
-            f"--force-new-cluster: {configuration.data_dir} has no data: expected the data folder of a surviving server"
+            f"--force-new-cluster: {configuration.data_dir} has no data: expected the data directory of a surviving"
+            " server"
         )
-    return await (join(configuration) if configuration.joins else found(configuration))
+    return await (join(configuration) if configuration.joins else bootstrap(configuration))
 
 
-async def found(configuration: NodeConfiguration) -> Members:
+async def bootstrap(configuration: NodeConfiguration) -> Members:
     """Return the identity in the options, unless another server has seen this one before.
 
     As in etcd, servers that do not answer are no obstacle: in a new cluster, they may not have started yet.
     """
     own = configuration.members
-    question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_EPOCHS, founder=own.me)
+    question = Handshake(VERSION, own.cluster_id, own.number, NO_SERVER, NO_EPOCHS, initial_member=own.me)
     await ask_others(configuration, question)
     return own
 
@@ -163,39 +164,42 @@ async def ask_others(configuration: NodeConfiguration, question: Handshake) -> d
     return by_url
 
 
-async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachine, is_moved: bool = False) -> Members:
-    """Make this server the only member of its cluster; return its new identity. The folder must then be opened again.
+async def force_new_cluster(
+    directory: DataDir, own: Members, new_machine: NewMachine, is_moved: bool = False
+) -> Members:
+    """Make this server the only member of its cluster; return its new identity. The directory must then be reopened.
 
     Unlike etcd, it also keeps the entries that it does not know to be committed: the lost leader may have acknowledged
     them. The result is a snapshot, so that later members never apply a change that has removed this server.
 
     Raises DiskError, and ConfigurationError for a server without the data. After a crash, it can be repeated.
     """
-    log = folder.durable.log
-    last = log.configuration_at(log.last_index) or Configuration(frozenset(range(own.founders)))
-    was_member = own.number in last.members | last.removed or folder.is_salvaged  # it may have lost its own addition
+    log = directory.durable.log
+    last = log.configuration_at(log.last_index) or Configuration(frozenset(range(own.initial_size)))
+    was_member = own.number in last.members | last.removed or directory.is_salvaged  # it may have lost its own addition
     if not (log.last_index and was_member):
         raise ConfigurationError(
-            f"--force-new-cluster: {folder.path} has never caught up: expected the data folder of a surviving server"
+            f"--force-new-cluster: {directory.path} has never caught up: expected the data directory of a surviving"
+            " server"
         )
     me = frozenset({own.number})
-    replica = replica_from_disk(folder, log.last_index, new_machine)
+    replica = replica_from_disk(directory, log.last_index, new_machine)
     replica.applied_index = log.last_index + 1
     replica.last_change = replica.applied_index
     listed = own.me if is_moved else replica.members.get(own.number, own.me)
     replica.members = {own.number: replace(listed, name=own.me.name, is_learner=False)}
-    name = await folder.save_snapshot(replica.applied_index, replica.to_snapshot())
+    name = await directory.save_snapshot(replica.applied_index, replica.to_snapshot())
 
     # The generation comes first: the old members must never get the new log.
     own = replace(own, generation=own.generation + 1)
-    folder.begin_generation(own)
-    term = folder.durable.current_term + 1
+    directory.begin_generation(own)
+    term = directory.durable.current_term + 1
     alone = Configuration(voters=me, removed=(last.members | last.removed) - me)
     snapshot = Snapshot(replica.applied_index, term, name, alone)
-    folder.append(Persist(term, None, replica.applied_index + 1, snapshot=snapshot))
-    await folder.sync()
-    folder.record_commit(replica.applied_index)
-    folder.end_salvage()
+    directory.append(Persist(term, None, replica.applied_index + 1, snapshot=snapshot))
+    await directory.sync()
+    directory.record_commit(replica.applied_index)
+    directory.end_salvage()
     logger.warning(
         "forced a new cluster with this server as its only member; leave out --force-new-cluster at the next start",
         removed_members=len(last.members - me),
@@ -205,17 +209,17 @@ async def force_new_cluster(folder: DataDir, own: Members, new_machine: NewMachi
 
 
 def has_moved(configuration: NodeConfiguration, system: SystemCalls) -> bool:
-    """Return whether the options give this server other URLs than its data folder has recorded."""
+    """Return whether the options give this server other URLs than its data directory has recorded."""
     me = configuration.me
     recorded = recorded_members(configuration.data_dir, system)
     return bool(recorded and me.name in configuration.given_urls and set(recorded.me.peer_urls) != set(me.peer_urls))
 
 
-def log_opened(folder: DataDir, path: Path, is_new: bool) -> None:
+def log_opened(directory: DataDir, path: Path, is_new: bool) -> None:
     if is_new:
-        logger.info("created the data folder", folder=str(path))
+        logger.info("created the data directory", directory=str(path))
     else:
-        log = folder.durable.log
-        logger.info("loaded the data folder", last_term=log.last_term, last_index=log.last_index)
-    if folder.repaired:
-        logger.warning("truncated an incomplete write at the end of the log", repaired=folder.repaired)
+        log = directory.durable.log
+        logger.info("loaded the data directory", last_term=log.last_term, last_index=log.last_index)
+    if directory.repaired:
+        logger.warning("truncated an incomplete write at the end of the log", repaired=directory.repaired)

@@ -18,7 +18,7 @@ from raftimpl.node.errors import (
     RequestFailedError,
     RequestRefusedError,
 )
-from raftimpl.node.membership import Proposal, Roster
+from raftimpl.node.membership import MembershipView, Proposal
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport.tcp import TcpTransport
 
@@ -33,23 +33,23 @@ class MemberChanges:
         self._driver = driver
         self._transport = transport
 
-    async def commit(self, decide: Callable[[Roster], Decision]) -> Decision:
+    async def commit(self, decide: Callable[[MembershipView], Decision]) -> Decision:
         """Decide on a change, and commit it; decide again if another change comes first. Return the change."""
         driver = self._driver
         async with self._in_time():
             while True:
                 await driver.confirm_read()
                 await self._end_of_joint_consensus()
-                roster = driver.roster
-                change = decide(roster)
+                view = driver.membership_view
+                change = decide(view)
                 if self._configuration.keeps_quorum:
-                    connected = {roster.me} | {each for each in roster.members if self._transport.is_connected(each)}
-                    membership.require_quorum_after(roster, change, connected)
+                    connected = {view.me} | {each for each in view.members if self._transport.is_connected(each)}
+                    membership.require_quorum_after(view, change, connected)
                 if await driver.change_members(change):
                     await self._end_of_joint_consensus()
                     return change
 
-    async def publish_move(self, folder: DataDir) -> None:
+    async def publish_move(self, directory: DataDir) -> None:
         """Put the new URLs of this server into the list of members, unless an operator has changed them meanwhile."""
         me = self._configuration.me
 
@@ -57,8 +57,8 @@ class MemberChanges:
             published = self._driver.replica.members.get(me.number)
             return published.peer_urls if published else ()
 
-        def decide(roster: Roster) -> Proposal:
-            return membership.move(roster, me.id, me.peer_urls)
+        def decide(view: MembershipView) -> Proposal:
+            return membership.move(view, me.id, me.peer_urls)
 
         at_start = published_urls()
         while not self._driver.is_stopping:
@@ -67,7 +67,7 @@ class MemberChanges:
                 if published_urls() == at_start and set(at_start) != set(me.peer_urls):
                     await self.commit(decide)
                     logger.info("told the cluster the new address of this server", urls=me.peer_urls)
-                await folder.record_members(self._configuration.members)
+                await directory.record_members(self._configuration.members)
                 return
             await asyncio.sleep(self._driver.timing.heartbeat_interval)
 
@@ -77,11 +77,11 @@ class MemberChanges:
         if member in (me.id, me.name):
             return await self._driver.measure_read()
         await self._driver.confirm_read()  # this server may not have applied the addition yet
-        return await self._transport.measure_read(self._driver.roster.find(member).number)
+        return await self._transport.measure_read(self._driver.membership_view.find(member).number)
 
     async def _end_of_joint_consensus(self) -> None:
         """Wait until the configuration is not joint, as far as this server knows."""
-        while self._driver.roster.configuration.outgoing:
+        while self._driver.membership_view.configuration.outgoing:
             if self._driver.is_stopping:
                 raise OutcomeUnknownError(Reason.STOPPED)
             await self._driver.wait_for_change()

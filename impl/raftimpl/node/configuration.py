@@ -41,7 +41,7 @@ class NodeConfiguration(NamedTuple):
     """The complete and valid configuration of a node.
 
     Attributes:
-        members: Those in the data folder, or else those of a new cluster.
+        members: Those in the data directory, or else those of a new cluster.
         joins: Whether it must first ask the other servers for the members.
         force_new_cluster: Whether it makes itself the only member, after the loss of a majority.
         keeps_quorum: Whether it refuses changes of the members that could cost the quorum.
@@ -90,7 +90,7 @@ def parse_url(option: str, text: str) -> Url:
     return Url(parts.scheme, parts.hostname, port)
 
 
-def founders(option: str, urls: Mapping[str, Sequence[Url]], name: str, token: str) -> Members:
+def initial_members(option: str, urls: Mapping[str, Sequence[Url]], name: str, token: str) -> Members:
     """Return the members of a new cluster, for the one with a name. Its ids derive from the names and the `token`.
 
     They are sorted by name, so that all servers use the same numbers. Raises ConfigurationError, naming the `option`.
@@ -120,7 +120,7 @@ def urls_by_name(members: Members) -> dict[str, tuple[str, ...]]:
 
 
 def at_new_urls(recorded: Members, given: Members) -> Members:
-    """Return the members of an existing data folder. The options only tell where they are now."""
+    """Return the members of an existing data directory. The options only tell where they are now."""
     urls = urls_by_name(given)
     known = (replace(server, peer_urls=urls.get(server.name, server.peer_urls)) for server in recorded.servers)
     return replace(recorded, servers=tuple(known))

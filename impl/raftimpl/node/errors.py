@@ -21,19 +21,19 @@ class DiskError(RaftError):
 
 
 class DamageError(DiskError):
-    """A file of the data folder is damaged or missing. `finding` says where, without the advice."""
+    """A file of the data directory is damaged or missing. `description` says where, without the advice."""
 
-    def __init__(self, finding: str, advice: str = "") -> None:
-        super().__init__(finding, advice)
-        self.finding = finding
+    def __init__(self, description: str, advice: str = "") -> None:
+        super().__init__(description, advice)
+        self.description = description
         self.advice = advice
 
     def __str__(self) -> str:
-        return ". ".join(filter(None, (self.finding, self.advice, SALVAGE_ADVICE)))
+        return ". ".join(filter(None, (self.description, self.advice, SALVAGE_ADVICE)))
 
 
 class RemovedError(RaftError):
-    """This server is no longer a member, so its data folder is of no use."""
+    """This server is no longer a member, so its data directory is of no use."""
 
 
 class MissingSnapshotError(DiskError):

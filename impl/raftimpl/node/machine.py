@@ -195,8 +195,8 @@ class CommandEncoder:
         return msgspec.Raw(encoded)
 
 
-def refusal(command: object, why: str) -> RequestRefusedError:
-    return RequestRefusedError(Reason.INVALID_COMMAND, f"{reprlib.repr(command)}: {why}")
+def refusal(command: object, detail: str) -> RequestRefusedError:
+    return RequestRefusedError(Reason.INVALID_COMMAND, f"{reprlib.repr(command)}: {detail}")
 
 
 def dropped_field(encoded: bytes, decoded: object) -> str | None:

@@ -1,11 +1,11 @@
 """The decisions of a server about members, as pure functions: their roles, and the changes that may be proposed.
 
 The core's configuration is the only record of roles. Names, ids and URLs are in the replica, and change in the
-same log entries. A `Roster` joins the two.
+same log entries. A `MembershipView` joins the two.
 
-Every change is a compare-and-swap: it names the roster on which it was decided, and the leader appends it only if that
-is still the latest one (`is_current`). So concurrent operators cannot combine two changes that are only safe alone, and
-a delayed request cannot undo a later one.
+Every change is a compare-and-swap: it names the membership view on which it was decided, and the leader appends it only
+if that is still the latest one (`is_current`). So concurrent operators cannot combine two changes that are only safe
+alone, and a delayed request cannot undo a later one.
 """
 
 from collections.abc import Collection, Iterable, Mapping
@@ -24,7 +24,7 @@ MAX_READ_ELECTION_TIMEOUTS = 2
 """Time for the read by which a learner shows that it has caught up: an election timeout for each round trip."""
 
 
-class Roster(NamedTuple):
+class MembershipView(NamedTuple):
     """The members, as the server `me` knows them. Its knowledge may be old.
 
     - `configuration`: the last one that it has applied, so a committed one
@@ -69,8 +69,10 @@ class Roster(NamedTuple):
         return contacts
 
 
-def roster_of(me: int, first: Iterable[Member], configuration: Configuration, replica: Replica, log: Log) -> Roster:
-    """Return the roster of a server whose data folder was created with the members `first`.
+def membership_view_of(
+    me: int, first: Iterable[Member], configuration: Configuration, replica: Replica, log: Log
+) -> MembershipView:
+    """Return the membership view of a server whose data directory was created with the members `first`.
 
     `configuration` is that after the last entry that `replica` has applied.
     """
@@ -80,11 +82,11 @@ def roster_of(me: int, first: Iterable[Member], configuration: Configuration, re
             with suppress(MalformedInputError):  # the replica will skip it, too
                 pending.append(decode_member_change(log.entry_at(index).command or b"").member)
     known = {member.number: member for member in first}
-    roster = Roster(me, configuration, known, tuple(pending))
-    if roster.is_joining:
-        return roster  # the applied changes are older than its admission
+    view = MembershipView(me, configuration, known, tuple(pending))
+    if view.is_joining:
+        return view  # the applied changes are older than its admission
     known = known | replica.members
-    return roster._replace(members={number: known[number] for number in sorted(configuration.members & known.keys())})
+    return view._replace(members={number: known[number] for number in sorted(configuration.members & known.keys())})
 
 
 # Changes. These functions raise RequestRefusedError if the change is refused.
@@ -97,50 +99,52 @@ class Proposal(NamedTuple):
     to: Membership
 
 
-def addition(roster: Roster, id: int, peer_urls: tuple[str, ...], remains_learner: bool, max_learners: int) -> Proposal:
+def addition(
+    view: MembershipView, id: int, peer_urls: tuple[str, ...], remains_learner: bool, max_learners: int
+) -> Proposal:
     """Add a member under a number that was never used.
 
     It is a learner at first, so that a slow or misconfigured server does not count for quorums (thesis 4.2.1). Unless
     it `remains_learner`, it requests its own promotion.
     """
-    require_unused(roster, peer_urls, id)
-    if remains_learner and sum(member.is_learner for member in roster.members.values()) >= max_learners:
+    require_unused(view, peer_urls, id)
+    if remains_learner and sum(member.is_learner for member in view.members.values()) >= max_learners:
         raise RequestRefusedError(Reason.TOO_MANY_LEARNERS)
-    number = 1 + max(roster.configuration.members | roster.configuration.removed)
+    number = 1 + max(view.configuration.members | view.configuration.removed)
     return Proposal(Member(number, id, "", peer_urls, remains_learner), Membership.LEARNER)
 
 
-def removal(roster: Roster, id: int | str) -> Proposal:
-    member = roster.find(id)
-    if roster.configuration.voters == {member.number}:
+def removal(view: MembershipView, id: int | str) -> Proposal:
+    member = view.find(id)
+    if view.configuration.voters == {member.number}:
         raise RequestRefusedError(Reason.TOO_FEW_STARTED)
     return Proposal(member, Membership.REMOVED)
 
 
-def update(roster: Roster, id: int | str, peer_urls: tuple[str, ...]) -> Proposal:
-    require_unused(roster, peer_urls, id)
-    return Proposal(replace(roster.find(id), peer_urls=peer_urls), Membership.LEARNER)
+def update(view: MembershipView, id: int | str, peer_urls: tuple[str, ...]) -> Proposal:
+    require_unused(view, peer_urls, id)
+    return Proposal(replace(view.find(id), peer_urls=peer_urls), Membership.LEARNER)
 
 
-def naming(roster: Roster, id: int, name: str) -> Proposal:
+def naming(view: MembershipView, id: int, name: str) -> Proposal:
     """Publish the name of a new member. As in etcd, a member with a name counts as started."""
-    return Proposal(replace(roster.find(id), name=name), Membership.LEARNER)
+    return Proposal(replace(view.find(id), name=name), Membership.LEARNER)
 
 
-def move(roster: Roster, id: int, peer_urls: tuple[str, ...]) -> Proposal:
+def move(view: MembershipView, id: int, peer_urls: tuple[str, ...]) -> Proposal:
     """Publish the URLs at which a member runs now. Another member may have left them, and not have said so yet."""
-    return Proposal(replace(roster.find(id), peer_urls=peer_urls), Membership.LEARNER)
+    return Proposal(replace(view.find(id), peer_urls=peer_urls), Membership.LEARNER)
 
 
-def promotion(roster: Roster, id: int | str, read_s: float | None, election_timeout_s: float) -> Proposal:
+def promotion(view: MembershipView, id: int | str, read_s: float | None, election_timeout_s: float) -> Proposal:
     """Make a learner a voter if it has caught up.
 
     `read_s` is the time that it has just needed for a linearizable read; None if that failed. Such a read is the last
     round of thesis 4.2.1: it ends when the learner has all entries that were committed at its start. Unlike a match
     index, it also shows that the learner is alive, and any server can ask for it.
     """
-    member = roster.find(id)
-    if member.number in roster.configuration.voters:
+    member = view.find(id)
+    if member.number in view.configuration.voters:
         raise RequestRefusedError(Reason.NOT_A_LEARNER)
     if not member.name or read_s is None or read_s > MAX_READ_ELECTION_TIMEOUTS * election_timeout_s:
         raise RequestRefusedError(Reason.LEARNER_BEHIND)
@@ -148,41 +152,44 @@ def promotion(roster: Roster, id: int | str, read_s: float | None, election_time
 
 
 def joint_change(
-    roster: Roster, reads_s: Mapping[int | str, float | None], removed: Collection[int | str], election_timeout_s: float
+    view: MembershipView,
+    reads_s: Mapping[int | str, float | None],
+    removed: Collection[int | str],
+    election_timeout_s: float,
 ) -> JointChange:
     """Promote learners and remove voters at once. `reads_s` has the `read_s` of each learner: see `promotion`."""
-    promoted = (promotion(roster, id, read_s, election_timeout_s).member for id, read_s in reads_s.items())
+    promoted = (promotion(view, id, read_s, election_timeout_s).member for id, read_s in reads_s.items())
     change = JointChange(
-        frozenset(member.number for member in promoted), frozenset(roster.find(id).number for id in removed)
+        frozenset(member.number for member in promoted), frozenset(view.find(id).number for id in removed)
     )
-    if not change.removed <= roster.configuration.voters:
+    if not change.removed <= view.configuration.voters:
         raise RequestRefusedError(Reason.NOT_A_VOTER, "use remove_member for a learner")
-    if change.removed == roster.configuration.voters and not change.added:
+    if change.removed == view.configuration.voters and not change.added:
         raise RequestRefusedError(Reason.TOO_FEW_STARTED)
     return change
 
 
-def require_unused(roster: Roster, peer_urls: tuple[str, ...], id: int | str) -> None:
-    others = [member for member in roster.members.values() if id not in (member.id, member.name)]
+def require_unused(view: MembershipView, peer_urls: tuple[str, ...], id: int | str) -> None:
+    others = [member for member in view.members.values() if id not in (member.id, member.name)]
     if any(set(member.peer_urls) & set(peer_urls) for member in others):
         raise RequestRefusedError(Reason.URL_IN_USE)
 
 
-def require_quorum_after(roster: Roster, proposal: Proposal | JointChange, connected: Collection[int]) -> None:
+def require_quorum_after(view: MembershipView, proposal: Proposal | JointChange, connected: Collection[int]) -> None:
     """Refuse a change that could cost the quorum, as etcd's --strict-reconfig-check does.
 
     `connected` are the numbers of the servers that this one hears, and its own.
     """
-    voters = roster.configuration.voters
+    voters = view.configuration.voters
     if isinstance(proposal, JointChange):
         require_connected((voters | proposal.added) - proposal.removed, connected)
         return
     number = proposal.member.number
     if proposal.to is Membership.REMOVED and number in voters:
         require_connected(voters - {number}, connected)
-    future_voters = [member for member in roster.members.values() if not member.is_learner]
+    future_voters = [member for member in view.members.values() if not member.is_learner]
     # One that remains a learner changes no quorum. It is how a failed server is replaced by joint consensus.
-    if number not in roster.members and not proposal.member.is_learner and len(future_voters) > 1:
+    if number not in view.members and not proposal.member.is_learner and len(future_voters) > 1:
         needed = majority(len(future_voters) + 1)
         if sum(bool(member.name) for member in future_voters) < needed:
             raise RequestRefusedError(Reason.TOO_FEW_STARTED)
@@ -199,12 +206,12 @@ def require_connected(voters: frozenset[int], connected: Collection[int]) -> Non
 
 
 def is_current(change: MemberChange | VotersChange, replica: Replica, log: Log) -> bool:
-    """Return whether a change was decided on the latest roster in a log."""
+    """Return whether a change was decided on the latest membership view in a log."""
     is_applied = max(log.changes, default=log.snapshot.last_included_index) <= replica.applied_index
     return is_applied and change.last_change == replica.last_change
 
 
-def outruns_joiner(roster: Roster, before: ServerState, now: ServerState) -> bool:
+def outruns_joiner(view: MembershipView, before: ServerState, now: ServerState) -> bool:
     """Return whether a future voter receives entries, but is more than an election timeout behind.
 
     `before` and `now` are states of the leader, that time apart. The leader must then append fewer entries: under
@@ -213,5 +220,5 @@ def outruns_joiner(roster: Roster, before: ServerState, now: ServerState) -> boo
     return any(
         earlier < later < before.commit_index
         for number, (earlier, later) in enumerate(zip(before.match_index, now.match_index, strict=False))
-        if number in roster.configuration.learners & roster.members.keys() and not roster.members[number].is_learner
+        if number in view.configuration.learners & view.members.keys() and not view.members[number].is_learner
     )

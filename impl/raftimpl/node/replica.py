@@ -71,7 +71,7 @@ class Replica:
         self.last_change = 0
         """The index of the last entry that has changed them."""
         self.cluster_id: int | None = None
-        """None before the first entries, and in a cluster that an earlier version has founded."""
+        """None before the first entries, and in a cluster that an earlier version has bootstrapped."""
         self.requests = AppliedRequests(result_type_of(self.machine))
         self.decode_batch = decoder(BatchWithIds[self.stepped.command_type], "invalid batch")  # type: ignore[name-defined]
 
@@ -88,9 +88,9 @@ class Replica:
     ) -> Applied | None:
         """Apply a log entry without interruption; see `apply_in_steps`."""
         applied = result_of(self.apply_in_steps(index, content, is_awaited, configuration))
-        tidying = self.stepped.tidy_in_steps()
-        if tidying:
-            result_of(tidying)
+        collection = self.stepped.tidy_in_steps()
+        if collection:
+            result_of(collection)
         return applied
 
     def apply_in_steps(
@@ -129,10 +129,10 @@ class Replica:
             raise self._unknown_command(f"unknown field {field}")
         return batch
 
-    def _unknown_command(self, why: str) -> StateMachineError:
+    def _unknown_command(self, detail: str) -> StateMachineError:
         return StateMachineError(
             f"entry {self.applied_index + 1} has a command that this version of {name_of(self.machine)} does not"
-            f" know: {why}. Start the node with a version that accepts all commands in its log"
+            f" know: {detail}. Start the node with a version that accepts all commands in its log"
         )
 
     def _apply_batch(self, batch: BatchWithIds[Any], is_awaited: bool) -> Steps[Applied | None]:

@@ -1,4 +1,4 @@
-"""Copy the usable data of a damaged data folder into a new one, which can only begin a new cluster.
+"""Copy the usable data of a damaged data directory into a new one, which can only begin a new cluster.
 
 The copy may lack votes and entries that other servers rely on. So it has the file `salvaged`, and a server refuses to
 start with it, except to force a new cluster. The state machine is not needed: commands and snapshots stay bytes.
@@ -59,17 +59,17 @@ def salvaged_replica(found: Inspection, new_machine: NewMachine) -> Replica:
 
 
 def salvage(found: Inspection, target: Path, name: str | None = None, system: SystemCalls = SYSTEM_CALLS) -> Member:
-    """Create a data folder with the log that an inspection has found; return its server.
+    """Create a data directory with the log that an inspection has found; return its server.
 
     `name` is that of the server; it is needed only if the file `identity` is lost. Raises ConfigurationError for an
     invalid `name` or `target`. Raises DiskError if nothing can be saved, or if the target contains data.
     """
     if target.resolve().is_relative_to(found.path.resolve()):
-        raise ConfigurationError(f"invalid target {target}: expected a new folder outside {found.path}")
+        raise ConfigurationError(f"invalid target {target}: expected a new directory outside {found.path}")
     if not found.log.last_index:
         raise DiskError(
-            f"nothing in {found.path} can be saved: it has no intact snapshot, and no log from entry 1. Use the folder"
-            " of another server, or a backup"
+            f"nothing in {found.path} can be saved: it has no intact snapshot, and no log from entry 1. Use the"
+            " directory of another server, or a backup"
         )
     try:
         replica = salvaged_replica(found, UnknownMachine)
@@ -84,7 +84,7 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
 
     files = Files(system)
     target = target.absolute()
-    with data_dir.empty_folder(files, target):
+    with data_dir.empty_directory(files, target):
         if log.snapshot.content and found.snapshots:
             chunks = found.snapshots.read(log.snapshot.content)
             Snapshots(files, target / data_dir.SNAPSHOTS).save(log.snapshot.last_included_index, chunks)
@@ -93,7 +93,7 @@ def salvage(found: Inspection, target: Path, name: str | None = None, system: Sy
         data_dir.create_files(files, target, members, hard)
         write_entries(files, target, members.identity, log, term)
         files.replace_json(target / data_dir.EPOCHS, data_dir.Epochs(max(found.openings, incarnation)))
-        files.replace(target / data_dir.SALVAGED, b"This folder can only begin a new cluster.\n")
+        files.replace(target / data_dir.SALVAGED, b"This directory can only begin a new cluster.\n")
         data_dir.write_identity(files, target, members)
     return members.me
 
@@ -102,8 +102,8 @@ def with_configuration(found: Inspection, replica: Replica) -> Log:
     """Return a snapshot whose record is lost, with all servers that it knows. The new cluster will remove them."""
     if not replica.last_change:
         return found.log
-    founders = range(found.members.founders if found.members else 1)
-    known = Configuration(frozenset({*founders, *replica.sessions, *replica.members}))
+    initial = range(found.members.initial_size if found.members else 1)
+    known = Configuration(frozenset({*initial, *replica.sessions, *replica.members}))
     return Log(snapshot=replace(found.log.snapshot, configuration=known))
 
 
@@ -113,13 +113,13 @@ def new_identity(path: Path, log: Log, replica: Replica, name: str | None, syste
         raise ConfigurationError(f"{path / data_dir.IDENTITY} is lost: expected the name of the server (--name)")
     last = log.configuration_at(log.last_index)
     number = 1 + max(last.members | last.removed if last else replica.sessions, default=0)
-    founders = 1 if last else number  # they count only until the first change
+    initial_size = 1 if last else number  # they count only until the first change
     me = Member(number, system.random.randrange(1, 2**64), name, ())
-    return data_dir.Members(system.random.randrange(1, 2**64), number, founders, (me,))
+    return data_dir.Members(system.random.randrange(1, 2**64), number, initial_size, (me,))
 
 
 def write_entries(files: Files, path: Path, identity: wal.Identity, log: Log, term: int) -> None:
-    """Append the entries of a log to the new log in a data folder, durably."""
+    """Append the entries of a log to the new log in a data directory, durably."""
     with closing(wal.WriteAheadLog(files, path / data_dir.WAL, path / data_dir.SYNCED, identity)) as new_log:
         new_log.repair()
         batch_bytes = 0

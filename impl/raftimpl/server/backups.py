@@ -10,7 +10,7 @@ from raftimpl.core.types import MalformedInputError
 from raftimpl.etcd.services.maintenance import PAGE_BYTES
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.replica import Replica
-from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members, restore_folder
+from raftimpl.node.storage.data_dir import RESTORED_INDEX, Members, restore_directory
 from raftimpl.node.storage.files import CHUNK_BYTES, SYSTEM_CALLS, SystemCalls
 from raftimpl.node.storage.snapshots import MAX_SNAPSHOT_BYTES
 from raftimpl.server.config.options import ServerOptions, data_dir_of, members_of
@@ -109,15 +109,15 @@ def restore(
     bump_revision: int = 0,
     system: SystemCalls = SYSTEM_CALLS,
 ) -> tuple[Store, Members]:
-    """Create the data folder of one server of a new cluster that begins with the store in a backup.
+    """Create the data directory of one server of a new cluster that begins with the store in a backup.
 
     Nothing else of the old cluster remains: neither its log nor its sessions. All servers of the new cluster must be
     restored in the same way. Raises the errors of `read_backup`, ConfigurationError for invalid options, and DiskError
-    if the folder already contains data.
+    if the directory already contains data.
     """
     members_of(options)  # raises for invalid options
     replica = Replica(StoreMachine)
     replica.machine.store = read_backup(file, skip_hash_check, bump_revision)
     replica.applied_index = RESTORED_INDEX
-    members = restore_folder(data_dir_of(options), replica.to_snapshot(), partial(members_of, options), system)
+    members = restore_directory(data_dir_of(options), replica.to_snapshot(), partial(members_of, options), system)
     return replica.machine.store, members

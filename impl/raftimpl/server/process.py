@@ -61,7 +61,7 @@ class Build(NamedTuple):
     raft: type[Raft] = Raft
     driver: type[Driver] = Driver
     node: type[Node[StoreMachine]] = Node
-    folder: type[DataDir] = DataDir
+    directory: type[DataDir] = DataDir
     transport: type[TcpTransport] = TcpTransport
     backend: type[NodeBackend] = NodeBackend
     listener: type[Listener] = Listener
@@ -142,27 +142,27 @@ async def started(
     Raises RaftError if it cannot start; and at the end, if an error has stopped it.
     """
     open_trace = open_trace or partial(recorder_for, configuration.options.trace)
-    parts = Parts(build.raft, build.driver, build.folder, build.transport, build.listener, system, open_trace)
+    parts = Parts(build.raft, build.driver, build.directory, build.transport, build.listener, system, open_trace)
     node = await build.node.open(StoreMachine, configuration.of_node, parts)
     running = asyncio.create_task(node.wait_stopped())
     retention = configuration.retention
     backend = build.backend(node, configuration.options.quota_backend_bytes)
-    chores = [asyncio.create_task(work) for work in (backend.expire_leases(), compact_regularly(node, retention))]
-    for task in chores:
+    background = [asyncio.create_task(work) for work in (backend.expire_leases(), compact_regularly(node, retention))]
+    for task in background:
         task.add_done_callback(report_failure)
     try:
         yield Server(configuration._replace(members=node.configuration.members), node, backend, running)
     finally:
-        for task in chores:
+        for task in background:
             task.cancel()
         await asyncio.gather(running, node.stop(transfer=False), return_exceptions=True)
     await running
 
 
 async def recover_commit_index(driver: Driver) -> None:
-    """Wait for a leader if the data folder of an earlier version does not tell how much of the log was applied."""
+    """Wait for a leader if the data directory of an earlier version does not tell how much of the log was applied."""
     if driver.disk.commit_index is None and driver.state.log.entries:
-        logger.info("the data folder has no commit index yet: clients are served as soon as there is a leader")
+        logger.info("the data directory has no commit index yet: clients are served as soon as there is a leader")
         while await driver.measure_read() is None and not driver.is_stopping:
             logger.warning("still waiting for a leader; if the majority is lost, restart with --force-new-cluster")
 
@@ -175,7 +175,7 @@ async def listen_for_metrics(api: ApiServer, configuration: ServerConfiguration)
 
 def log_start(configuration: ServerConfiguration, node: Node[StoreMachine]) -> None:
     if len(node.members()) == 1 < len(members_of(configuration.options).servers):
-        logger.warning("this server is the only member: its data folder has priority over --initial-cluster")
+        logger.warning("this server is the only member: its data directory has priority over --initial-cluster")
     logger.info(
         "serving",
         clients=[str(url) for url in configuration.listen_clients],
@@ -215,7 +215,7 @@ def recorder_for(path: str, members: Members) -> Recorder | None:
     try:
         names = [f"s{number}" for number in range(MAX_SERVER_ID + 1)]  # of those that have joined, on all servers
         for server in members.servers:
-            if server.number < members.founders:
+            if server.number < members.initial_size:
                 names[server.number] = server.name
         return open_recorder(Path(path), names)
     except OSError as error:

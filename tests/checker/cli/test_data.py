@@ -1,4 +1,4 @@
-"""`raftproof data`: the report, the choice of a folder, and invalid requests."""
+"""`raftproof data`: the report, the choice of a directory, and invalid requests."""
 
 import asyncio
 import os
@@ -8,17 +8,17 @@ from pathlib import Path
 import pytest
 
 from raftimpl.core.types import Entry, Persist
-from raftproof.cli.data.report import FolderReport, best_of
+from raftproof.cli.data.report import DirectoryReport, best_of
 from raftproof.cli.main import main
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 from tests.impl.node.test_api import Add, Cluster, with_cluster
 
 
-def files_in(folder: Path) -> dict[Path, bytes]:
-    return {path: path.read_bytes() for path in folder.rglob("*") if path.is_file()}
+def files_in(directory: Path) -> dict[Path, bytes]:
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
-def test_the_library_has_no_store_and_intact_folders_need_nothing(
+def test_the_library_has_no_store_and_intact_directories_need_nothing(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     @with_cluster("a")
@@ -37,14 +37,14 @@ def test_the_library_has_no_store_and_intact_folders_need_nothing(
     [
         ("inspect missing", "cannot list missing: No such file"),
         ("inspect other/file", "cannot list other/file: Not a directory"),
-        ("inspect other", "other is not a data folder"),
+        ("inspect other", "other is not a data directory"),
         ("inspect used", "used is in use by process"),
         ("salvage used new", "used is in use by process"),
         ("salvage empty new", "nothing in empty can be saved"),
-        ("salvage a a", "expected a new folder outside a"),
-        ("salvage a a/wal/new", "expected a new folder outside a"),
+        ("salvage a a", "expected a new directory outside a"),
+        ("salvage a a/wal/new", "expected a new directory outside a"),
         ("salvage a empty", "already contains the data of a server"),
-        ("salvage a other", "is not a data folder"),
+        ("salvage a other", "is not a data directory"),
         ("salvage a new --name b", "a belongs to alone"),
     ],
 )
@@ -52,9 +52,9 @@ def test_invalid_requests_change_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str], command: str, error: str
 ) -> None:
     monkeypatch.chdir(tmp_path)
-    with closing(opened(Path("a"))) as folder:
-        folder.append(Persist(1, None, 1, (Entry(1),)))
-        asyncio.run(folder.sync())
+    with closing(opened(Path("a"))) as directory:
+        directory.append(Persist(1, None, 1, (Entry(1),)))
+        asyncio.run(directory.sync())
     opened(Path("empty")).close()
     Path("other").mkdir()
     Path("other/file").touch()
@@ -73,12 +73,12 @@ def test_a_huge_file_is_not_read(tmp_path: Path, capsys: pytest.CaptureFixture[s
     assert "0001.wal is damaged: expected at most" in capsys.readouterr().out
 
 
-def report(path: str, last_term: int | None, last_index: int, **fields: object) -> FolderReport:
+def report(path: str, last_term: int | None, last_index: int, **fields: object) -> DirectoryReport:
     known = {"path": path, "last_term": last_term, "last_index": last_index, "snapshot_index": 0, "damage": []}
-    return FolderReport(**dict.fromkeys(FolderReport.__struct_fields__) | known | fields)
+    return DirectoryReport(**dict.fromkeys(DirectoryReport.__struct_fields__) | known | fields)
 
 
-def test_the_best_folder() -> None:
+def test_the_best_directory() -> None:
     long = report("long", 1, 90)
     later = report("later", 2, 50)
     assert best_of([long, later]) == later

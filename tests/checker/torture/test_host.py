@@ -4,12 +4,12 @@ import asyncio
 
 import pytest
 
-from raftproof.torture.simulated.virtual_time import Host, ProcessLoop, run
+from raftproof.torture.simulated.virtual_time import HostClock, ProcessLoop, run
 
 
 def test_a_clock_that_goes_twice_as_fast() -> None:
     async def main() -> None:
-        host = Host(asyncio.get_running_loop())
+        host = HostClock(asyncio.get_running_loop())
         host.set_rate(2.0)
         fired: list[float] = []
         ProcessLoop(host).call_later(3.0, lambda: fired.append(host.true_loop.time()))
@@ -27,7 +27,7 @@ def test_a_clock_that_goes_twice_as_fast() -> None:
 def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        process = ProcessLoop(Host(loop))
+        process = ProcessLoop(HostClock(loop))
         done = []
 
         async def work() -> None:
@@ -46,7 +46,7 @@ def test_a_paused_process_does_nothing_until_it_is_resumed() -> None:
 def test_the_calls_of_a_killed_process_end_even_if_it_is_paused() -> None:
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        process = ProcessLoop(Host(loop))
+        process = ProcessLoop(HostClock(loop))
         loop.call_later(1, process.pause)
         loop.call_later(3, process.kill)
         with pytest.raises(ConnectionResetError):

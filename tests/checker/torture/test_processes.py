@@ -13,16 +13,16 @@ from raftproof.cli.main import main
 from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.processes.faults import FAULT_KINDS
 from raftproof.torture.processes.proxies import Proxy
-from raftproof.torture.runs import Plan, torture
+from raftproof.torture.runs import TorturePlan, torture
 
 SECONDS = 12.0
 
 
 @pytest.mark.thorough
 def test_nothing_is_found(tmp_path: Path) -> None:
-    plan = Plan(2, seconds=SECONDS)
+    plan = TorturePlan(2, seconds=SECONDS)
     run = torture(plan, tmp_path)
-    assert run.verdict == "not violated", run.findings
+    assert run.verdict == "not violated", run.violations
     assert run.outcomes["ok"] > 10
     assert run.counts["elections won"] > 0
     assert (tmp_path / FAULTS_FILE).read_text().splitlines() == [str(fault) for fault in plan.schedule]
@@ -39,8 +39,8 @@ def test_a_mutant_is_caught(tmp_path: Path) -> None:
 
 
 def test_a_seed_repeats_the_schedule() -> None:
-    schedules = [Plan(seed, seconds=60.0).schedule for seed in range(20)]
-    assert schedules[5] == Plan(5, seconds=60.0).schedule != schedules[6]
+    schedules = [TorturePlan(seed, seconds=60.0).schedule for seed in range(20)]
+    assert schedules[5] == TorturePlan(5, seconds=60.0).schedule != schedules[6]
     assert {fault.kind for faults in schedules for fault in faults} == set(FAULT_KINDS)
 
 

@@ -9,7 +9,7 @@ from raftproof.cli.main import main
 from raftproof.history import judge as history_judge
 from raftproof.torture.checks import FAULTS_FILE, HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import DRIVER_MUTANTS, MUTANTS, mutant_named
-from raftproof.torture.runs import FAULTS_PER_SIMULATION, Plan, torture
+from raftproof.torture.runs import FAULTS_PER_SIMULATION, TorturePlan, torture
 from raftproof.torture.simulated.faults import FAULT_KINDS
 from tests.support.marks import thorough, thorough_except
 
@@ -25,12 +25,12 @@ CAUGHT = {
     "keeps-store-at-snapshot": (3, "stores"),
     "forgets-sessions-at-snapshot": (3, "stores"),
     "never-ends-leases": (3, "leases"),
-    "tells-no-watches": (3, "watches"),
+    "notifies-no-watches": (3, "watches"),
     "forgets-commit-index": (3, "restarts"),
     "lists-requested-roles": (3, "majorities"),
     "refuses-unknown-members": (3, "lost leaders"),
     "obeys-uncommitted-removal": (3, "lost leaders"),
-    "admits-empty-folders": (3, "empty folders"),
+    "admits-empty-directories": (3, "empty directories"),
     "appends-stale-changes": (3, "liveness"),
     "compacts-during-transfer": (3, "catch-up"),
     "limits-restore-time": (3, "catch-up"),
@@ -57,8 +57,8 @@ FIRST_SEEDS = {"appends-stale-changes": 35, "limits-restore-time": 38}
     ("seed", "servers"), [(1, 3), thorough(2, 3), thorough(3, 3), thorough(4, 1), thorough(5, 2), thorough(6, 5)]
 )
 def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
-    run = torture(Plan(seed, servers), tmp_path)
-    assert run.verdict == "not violated", run.findings
+    run = torture(TorturePlan(seed, servers), tmp_path)
+    assert run.verdict == "not violated", run.violations
     assert run.outcomes["ok"] > 20  # each fault stops a cluster of two
     assert run.counts["crashes"] > 0
     assert run.counts["majorities left alone"] > 0
@@ -66,7 +66,7 @@ def test_nothing_is_found(tmp_path: Path, seed: int, servers: int) -> None:
 
 def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
     for name in ("one", "two"):
-        torture(Plan(7, 3), tmp_path / name)
+        torture(TorturePlan(7, 3), tmp_path / name)
     for file in (HISTORY_FILE, TRACE_FILE, FAULTS_FILE):
         assert (tmp_path / "one" / file).read_bytes() == (tmp_path / "two" / file).read_bytes()
 
@@ -74,17 +74,17 @@ def test_the_same_seed_does_the_same(tmp_path: Path) -> None:
 @pytest.mark.thorough
 def test_another_seed_does_something_else(tmp_path: Path) -> None:
     for seed in (8, 9):
-        torture(Plan(seed, 3), tmp_path / str(seed))
+        torture(TorturePlan(seed, 3), tmp_path / str(seed))
     assert (tmp_path / "8" / TRACE_FILE).read_bytes() != (tmp_path / "9" / TRACE_FILE).read_bytes()
 
 
 def test_all_kinds_of_faults_are_drawn() -> None:
-    drawn = {fault.kind for seed in range(40) for fault in Plan(seed).schedule}
+    drawn = {fault.kind for seed in range(40) for fault in TorturePlan(seed).schedule}
     assert drawn == set(FAULT_KINDS)
 
 
 def test_fewer_faults_are_the_first_ones() -> None:
-    assert Plan(1, faults=5).schedule == Plan(1).schedule[:5]
+    assert TorturePlan(1, faults=5).schedule == TorturePlan(1).schedule[:5]
 
 
 @pytest.mark.parametrize("name", thorough_except(CAUGHT, "skips-syncs", "confirms-reads-at-once"))
@@ -94,8 +94,8 @@ def test_a_mutant_is_caught(tmp_path: Path, name: str, monkeypatch: pytest.Monke
     servers, judge = CAUGHT[name]
     first = FIRST_SEEDS.get(name, 1)
     for seed in range(first, first + RUNS):
-        run = torture(Plan(seed, servers, mutant_named(name)), tmp_path)
-        if judge in {finding.check for finding in run.findings if not finding.is_inconclusive}:
+        run = torture(TorturePlan(seed, servers, mutant_named(name)), tmp_path)
+        if judge in {violation.check for violation in run.violations if not violation.is_inconclusive}:
             return
     pytest.fail(f"not found in {RUNS} runs")
 
@@ -104,8 +104,8 @@ def test_a_history_that_is_too_hard_ends_its_run(tmp_path: Path, monkeypatch: py
     """A faulty store may fit no order of the writes that time out. Without a limit, the search fills the memory."""
     monkeypatch.setattr("raftproof.torture.checks.MIN_CONFIGURATIONS", 20)
     monkeypatch.setattr("raftproof.torture.checks.CONFIGURATIONS_PER_EVENT", 0)
-    run = torture(Plan(1, 3, mutant_named("forgets-sessions-at-snapshot")), tmp_path)
-    assert [finding.is_inconclusive for finding in run.findings if finding.check == "history"] == [True]
+    run = torture(TorturePlan(1, 3, mutant_named("forgets-sessions-at-snapshot")), tmp_path)
+    assert [violation.is_inconclusive for violation in run.violations if violation.check == "history"] == [True]
     assert run.verdict == "violated"
 
 
@@ -166,7 +166,7 @@ def test_mutants_are_listed(capsys: pytest.CaptureFixture[str]) -> None:
     assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == list(MUTANTS)
 
 
-def test_the_error_for_an_impossible_folder_contains_its_name(
+def test_the_error_for_an_impossible_directory_contains_its_name(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     (tmp_path / "seed-1").touch()
@@ -176,17 +176,18 @@ def test_the_error_for_an_impossible_folder_contains_its_name(
     monkeypatch.setattr("tempfile.tempdir", "/nowhere")
     assert main(one) == 2
     assert re.fullmatch(
-        r"raftproof: cannot create a temporary folder: .*No such file or directory: '/nowhere/.*'; give --keep DIR\n",
+        r"raftproof: cannot create a temporary directory: .*No such file or directory: '/nowhere/.*';"
+        r" give --keep DIR\n",
         capsys.readouterr().err,
     )
 
 
 @pytest.mark.parametrize(("error", "code"), [(KeyboardInterrupt(), 3), (RuntimeError("a bug"), 70)])
-def test_a_run_that_does_not_end_leaves_no_folder_or_says_where_it_is(
+def test_a_run_that_does_not_end_leaves_no_directory_or_says_where_it_is(
     error: BaseException, code: int, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    def fails(plan: Plan, folder: Path, max_findings: int | None) -> None:
-        (folder / TRACE_FILE).touch()
+    def fails(plan: TorturePlan, directory: Path, max_violations: int | None) -> None:
+        (directory / TRACE_FILE).touch()
         raise error
 
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))

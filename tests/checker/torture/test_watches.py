@@ -41,6 +41,6 @@ def test_all_of_it_is_right() -> None:
     ids=["nothing", "late", "lost", "twice", "twice at the end", "another order", "a put for a deletion"],
 )
 def test_the_first_wrong_event_of_a_watch_is_reported(received: list[KeyChange], number: int) -> None:
-    [finding] = watch_differences("s0", received, SEEN)
-    assert finding.check == "watches"
-    assert finding.text.startswith(f"event {number} of a watch of s0 is ")
+    [violation] = watch_differences("s0", received, SEEN)
+    assert violation.check == "watches"
+    assert violation.text.startswith(f"event {number} of a watch of s0 is ")

@@ -23,8 +23,8 @@ from tests.impl.etcd.api_server import Served, http_request, served
 from tests.support import toolchains
 from tests.support.json_errors import with_etcd_text
 
-FOLDER = ROOT / "tests/impl/etcd/cases"
-FILES = sorted(FOLDER.glob("*.txt"))
+DIRECTORY = ROOT / "tests/impl/etcd/cases"
+FILES = sorted(DIRECTORY.glob("*.txt"))
 
 MASKS = (r'"(cluster_id|member_id)":"\d+",?', r'"raft_term":"\d+"', r",(?=})")
 

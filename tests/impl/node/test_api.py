@@ -69,15 +69,15 @@ class Superstitious(Counter):
 class Cluster(dict[str, Node[Counter]]):
     """The running nodes by name. a, b and c are the first members."""
 
-    def __init__(self, folder: Path, names: str, scheme: str) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, names: str, scheme: str) -> None:
+        self.directory = directory
         self.urls = {name: f"{scheme}://127.0.0.1:{port}" for name, port in zip("abcde", free_ports(5), strict=True)}
         self.peers = {name: self.urls[name] for name in names}
 
     async def start(self, name: str, machine: Any = Counter, **options: Any) -> Node[Counter]:
         peers = self.peers | {name: self.urls[name]}
         options = {"timing": TIMING, "limits": LIMITS, "join": name not in self.peers} | options
-        self[name] = await Node.start(machine, name, peers, self.folder / name, **options)
+        self[name] = await Node.start(machine, name, peers, self.directory / name, **options)
         return self[name]
 
     async def leader(self) -> Node[Counter]:
@@ -86,8 +86,8 @@ class Cluster(dict[str, Node[Counter]]):
 
 
 @asynccontextmanager
-async def cluster_in(folder: Path, names: str = "abc", scheme: str = "http") -> AsyncIterator[Cluster]:
-    cluster = Cluster(folder, names, scheme)
+async def cluster_in(directory: Path, names: str = "abc", scheme: str = "http") -> AsyncIterator[Cluster]:
+    cluster = Cluster(directory, names, scheme)
     try:
         async with asyncio.timeout(120):
             yield cluster
@@ -104,8 +104,8 @@ def with_cluster(names: str = "abc") -> Callable[[Any], Callable[[Path], None]]:
     """Run a coroutine as a test, with a cluster whose nodes have not started."""
 
     def as_test(test: Any) -> Callable[[Path], None]:
-        async def main(folder: Path) -> None:
-            async with cluster_in(folder, names) as cluster:
+        async def main(directory: Path) -> None:
+            async with cluster_in(directory, names) as cluster:
                 await test(cluster)
 
         return lambda tmp_path: asyncio.run(main(tmp_path))
@@ -416,11 +416,11 @@ def test_a_wrong_start_is_explained_and_creates_nothing(tmp_path: Path, wrong: d
 
 
 @with_cluster("a")
-async def test_a_folder_and_a_port_have_one_owner(cluster: Cluster) -> None:
+async def test_a_directory_and_a_port_have_one_owner(cluster: Cluster) -> None:
     await cluster.start("a")
     with pytest.raises(DiskError, match="is in use"):
         await cluster.start("a")
     with pytest.raises(ConfigurationError, match="belongs to a, not b"):
-        await Node.start(Counter, "b", {"b": cluster.urls["b"]}, cluster.folder / "a")
+        await Node.start(Counter, "b", {"b": cluster.urls["b"]}, cluster.directory / "a")
     with pytest.raises(ConfigurationError, match="cannot listen"):
-        await Node.start(Counter, "b", {"b": cluster.urls["a"]}, cluster.folder / "b")
+        await Node.start(Counter, "b", {"b": cluster.urls["a"]}, cluster.directory / "b")

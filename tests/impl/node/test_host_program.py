@@ -28,7 +28,7 @@ from raftimpl.net.sockets import open_connection
 from raftimpl.node import ConfigurationError, DiskError, Reason, RequestRefusedError, TlsFiles
 from raftimpl.node.storage.files import SystemCalls
 from raftimpl.node.transport.dialer import detect_broken_network
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 from tests.impl.node.test_api import Add, Cluster, cluster_in, until, with_cluster
 from tests.impl.node.transport.test_tls import certificates
 
@@ -161,17 +161,17 @@ def test_a_forked_worker_has_no_file_and_no_socket_of_a_node(tmp_path: Path, run
 async def test_a_child_that_cleans_up_does_not_harm_its_parent(cluster: Cluster) -> None:
     node = await cluster.start("a")
     await node.propose(Add(1))
-    folder = node.driver.disk
+    directory = node.driver.disk
     [listening] = node.driver.transport._acceptor._listener._sockets
     loop = asyncio.get_running_loop()
 
     def clean_up() -> None:
         own = [os.open(os.devnull, os.O_WRONLY) for _ in range(50)]
         with pytest.raises(DiskError, match="start the node after the fork"):
-            folder._files.replace(folder.path / "peers", b"")
+            directory._files.replace(directory.path / "peers", b"")
         loop.remove_reader(listening)  # epoll is shared
         listening.stop_listening()
-        folder.close()
+        directory.close()
         for descriptor in own:
             os.write(descriptor, b"still open")
 
@@ -187,11 +187,11 @@ async def test_a_child_that_cleans_up_does_not_harm_its_parent(cluster: Cluster)
 
 def test_the_lock_is_that_of_earlier_versions_and_ends_despite_a_copy(tmp_path: Path) -> None:
     """A child has a copy of the descriptor between the fork and its first instruction."""
-    folder = opened(tmp_path)
-    with open(tmp_path / "lock") as earlier, open(os.dup(folder._lock._descriptor)):
+    directory = opened(tmp_path)
+    with open(tmp_path / "lock") as earlier, open(os.dup(directory._lock._descriptor)):
         with pytest.raises(BlockingIOError):
             fcntl.flock(earlier, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        folder.close()
+        directory.close()
         fcntl.flock(earlier, fcntl.LOCK_EX | fcntl.LOCK_NB)
         with pytest.raises(DiskError, match="is in use"):
             opened(tmp_path)
@@ -294,11 +294,11 @@ async def test_a_node_that_waits_for_a_descriptor_can_stop(cluster: Cluster) -> 
 def test_a_peer_is_accepted_when_a_descriptor_is_free(tmp_path: Path) -> None:
     async def accept() -> bool:
         with no_free_descriptors(errno.ENFILE) as refused:
-            accepted = asyncio.create_task(folder.accept_peer(1, [7]))
+            accepted = asyncio.create_task(directory.accept_peer(1, [7]))
             await until(lambda: refused)
         return await accepted
 
-    with closing(opened(tmp_path)) as folder:
+    with closing(opened(tmp_path)) as directory:
         assert asyncio.run(accept())
 
 

@@ -1,4 +1,4 @@
-"""Damaged data folders: the findings, the data that is saved, and the new cluster that begins with it."""
+"""Damaged data directories: the damage, the data that is saved, and the new cluster that begins with it."""
 
 from contextlib import suppress
 from pathlib import Path
@@ -174,10 +174,10 @@ def test_a_damaged_small_file_loses_no_entry(name: str) -> None:
     overwrite(life, 3, b"!", f"/data/{name}")
     found, saved = salvaged(life)
     assert saved == up_to(5)
-    assert [finding.split()[0] for finding in found.damage] == [f"/data/{name}"]
+    assert [description.split()[0] for description in found.damage] == [f"/data/{name}"]
 
 
-def test_an_interrupted_salvage_leaves_no_folder_that_starts() -> None:
+def test_an_interrupted_salvage_leaves_no_directory_that_starts() -> None:
     life = life_with(3)
     life.close()
     for calls in range(1, 1000):
@@ -197,7 +197,7 @@ def test_an_interrupted_salvage_leaves_no_folder_that_starts() -> None:
 
 
 async def stop_and_salvage(cluster: Cluster, lost: list[str]) -> None:
-    """Count to 15 in a cluster that d has joined, and replace the folder of a by a copy without some files."""
+    """Count to 15 in a cluster that d has joined, and replace the directory of a by a copy without some files."""
     for name in "ab":
         await cluster.start(name)
     await cluster["a"].add_member(cluster.urls["d"])
@@ -208,18 +208,18 @@ async def stop_and_salvage(cluster: Cluster, lost: list[str]) -> None:
         await cluster["a"].propose(Add(1))
     for node in cluster.values():
         await node.stop(transfer=False)
-    damaged = (cluster.folder / "a").rename(cluster.folder / "damaged")
+    damaged = (cluster.directory / "a").rename(cluster.directory / "damaged")
     for path in (damaged / name for name in lost):
-        path.rename(cluster.folder / f"lost {path.name}")
+        path.rename(cluster.directory / f"lost {path.name}")
     with inspected(damaged) as found:
         if "identity" in lost:
             with pytest.raises(ConfigurationError, match="expected the name of the server"):
-                salvage(found, cluster.folder / "a")
-        salvage(found, cluster.folder / "a", "a")
+                salvage(found, cluster.directory / "a")
+        salvage(found, cluster.directory / "a", "a")
 
 
 @pytest.mark.parametrize("lost", [["epochs"], ["identity", "synced"], ["wal"]], ids=" and ".join)
-def test_a_salvaged_folder_only_begins_a_new_cluster(tmp_path: Path, lost: list[str]) -> None:
+def test_a_salvaged_directory_only_begins_a_new_cluster(tmp_path: Path, lost: list[str]) -> None:
     @with_cluster("ab")
     async def scenario(cluster: Cluster) -> None:
         await stop_and_salvage(cluster, lost)

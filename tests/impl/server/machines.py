@@ -13,7 +13,7 @@ from raftimpl.server.process import Build
 from raftimpl.store.requests import Put
 from raftproof.torture.simulated.disk import SimulatedDataDir
 from raftproof.torture.simulated.network import VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import LIMITS, VirtualServer, founder_options, options_for
+from raftproof.torture.simulated.server import LIMITS, VirtualServer, initial_member_options, options_for
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 from tests.impl.node.driver.cluster import in_virtual_time
 from tests.impl.store.helpers import all_at
@@ -28,13 +28,13 @@ class Machines(dict[int, VirtualServer]):
         self.seed = "test"
 
     def start(self, number: int, options: ServerOptions) -> None:
-        build = Build(folder=SimulatedDataDir, listener=VirtualListener)
+        build = Build(directory=SimulatedDataDir, listener=VirtualListener)
         self[number] = VirtualServer(options, build, self.network, self.seed)
         self[number].limits = self.limits
         self[number].start()
 
-    async def found(self, servers: int) -> None:
-        for number, options in enumerate(founder_options(servers)):
+    async def bootstrap(self, servers: int) -> None:
+        for number, options in enumerate(initial_member_options(servers)):
             self.start(number, options)
         for number in self:
             await self.put(number)
@@ -73,7 +73,7 @@ class Machines(dict[int, VirtualServer]):
         others = [f"{self[through].name}={self[through].url}"]
         options = options_for(f"s{member.number}", member.peer_urls[0], others, initial_cluster_state="existing")
         self.start(member.number, options)
-        await until(lambda: self.node(through).roster.members[member.number].name)
+        await until(lambda: self.node(through).membership_view.members[member.number].name)
 
     async def grow(self, host: str, through: int = 0) -> None:
         member = await self.add(host, through)

@@ -1,4 +1,4 @@
-"""Backups: a restored folder contains exactly the store of the backup, and invalid files are refused."""
+"""Backups: a restored directory contains exactly the store of the backup, and invalid files are refused."""
 
 import asyncio
 import contextlib
@@ -18,7 +18,7 @@ from raftimpl.core.types import DurableState, Log, MalformedInputError, Snapshot
 from raftimpl.etcd.services.maintenance import snapshot_of
 from raftimpl.node.errors import ConfigurationError, DiskError
 from raftimpl.node.replica import Replica
-from raftimpl.node.storage.data_dir import DataDir, restore_folder
+from raftimpl.node.storage.data_dir import DataDir, restore_directory
 from raftimpl.server.backups import read_backup, restore
 from raftimpl.server.config.options import ServerOptions, configuration_of
 from raftimpl.store.errors import RequestError
@@ -27,7 +27,7 @@ from raftimpl.store.store import Store
 from raftproof.cli.main import main
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.replicas import load_replica
-from tests.impl.node.storage.folders import members, opened
+from tests.impl.node.storage.directories import members, opened
 from tests.impl.store import helpers
 from tests.impl.store.helpers import ask, store_after
 from tests.impl.store.random_requests import RandomRequests
@@ -62,17 +62,17 @@ def restored(backup: Path, options: ServerOptions, bump_revision: int = 0) -> Re
     with backup.open("rb") as file:
         restore(file, options, bump_revision=bump_revision)
     configuration = configuration_of(options)
-    folder = DataDir.create_or_open(configuration.data_dir, configuration.members)
+    directory = DataDir.create_or_open(configuration.data_dir, configuration.members)
     try:
-        name = folder.durable.log.snapshot.content
-        assert folder.durable == DurableState(1, None, Log((), Snapshot(1, 1, name)))
-        return load_replica(name, folder.read_snapshot(name))
+        name = directory.durable.log.snapshot.content
+        assert directory.durable == DurableState(1, None, Log((), Snapshot(1, 1, name)))
+        return load_replica(name, directory.read_snapshot(name))
     finally:
-        folder.close()
+        directory.close()
 
 
-def options_for(folder: Path, name: str = "s1", **others: str) -> ServerOptions:
-    return ServerOptions(name=name, data_dir=str(folder / name), initial_cluster=THREE, **others)  # type: ignore[arg-type]
+def options_for(directory: Path, name: str = "s1", **others: str) -> ServerOptions:
+    return ServerOptions(name=name, data_dir=str(directory / name), initial_cluster=THREE, **others)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize("seed", range(5))
@@ -159,11 +159,11 @@ PATH = Path("/data/server")
 
 
 def restored_in_memory(system: MemoryFileSystem) -> None:
-    restore_folder(PATH, iter([b"some ", b"content"]), lambda _: members(), system)
+    restore_directory(PATH, iter([b"some ", b"content"]), lambda _: members(), system)
 
 
 def test_stop_before_every_system_call() -> None:
-    """With or without a power failure, the folder is then complete, or refused, or still empty."""
+    """With or without a power failure, the directory is then complete, or refused, or still empty."""
     system = MemoryFileSystem()
     restored_in_memory(system)
     endings = set()
@@ -184,14 +184,14 @@ def test_stop_before_every_system_call() -> None:
 
 def opened_after_crash(system: MemoryFileSystem) -> str:
     try:
-        folder = opened(PATH, system=system)
+        directory = opened(PATH, system=system)
     except DiskError as error:
         return "refused" if "`raftproof snapshot restore` was interrupted, remove" in str(error) else str(error)
-    snapshot = folder.durable.log.snapshot
+    snapshot = directory.durable.log.snapshot
     if not snapshot.last_included_index:
-        assert folder.durable == DurableState()
+        assert directory.durable == DurableState()
         return "empty"
-    assert b"".join(folder.read_snapshot(snapshot.content)) == b"some content"
+    assert b"".join(directory.read_snapshot(snapshot.content)) == b"some content"
     return "complete"
 
 
@@ -218,7 +218,7 @@ def make_huge(path: Path) -> None:
 FILES: dict[str, tuple[Callable[[Path], object], str]] = {
     "missing": (lambda path: None, "cannot read {}: No such file or directory"),
     "empty": (Path.touch, "{} is empty: expected a file from `etcdctl snapshot save`"),
-    "a folder": (Path.mkdir, "cannot read {}: Is a directory"),
+    "a directory": (Path.mkdir, "cannot read {}: Is a directory"),
     "a FIFO": (os.mkfifo, "cannot read {}: Illegal seek"),
     "a device": (lambda path: path.symlink_to("/dev/zero"), "{} is not a snapshot, or is damaged"),
     "too large": (make_huge, "{} has 8589934593 bytes: expected at most 8589934592"),
@@ -251,17 +251,19 @@ main(["snapshot", "status", {str(backup)!r}])
     assert done.stderr.splitlines()[1:] == [f"raftproof: cannot read {backup}: Permission denied"]
 
 
-def test_restore_refuses_a_folder_with_data(backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_restore_refuses_a_directory_with_data(
+    backup: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     command = ["restore", backup, "--data-dir", tmp_path / "data"]
     assert main(["snapshot", *map(str, command)]) == 0
     assert capsys.readouterr().out == (f"restored revision 6 for server default in {tmp_path}/data\n")
     before = (tmp_path / "data" / "identity").read_bytes()
-    assert "data already contains the data of a server: expected an empty or a new folder" in run(capsys, *command)
+    assert "data already contains the data of a server: expected an empty or a new directory" in run(capsys, *command)
     assert (tmp_path / "data" / "identity").read_bytes() == before
     shutil.rmtree(tmp_path / "data")
     (tmp_path / "data").mkdir()
     (tmp_path / "data" / "notes").touch()
-    assert "data is not a data folder, because it contains 'notes'" in run(capsys, *command)
+    assert "data is not a data directory, because it contains 'notes'" in run(capsys, *command)
 
 
 @pytest.mark.parametrize(

@@ -13,8 +13,8 @@ from tests.impl.server.machines import Machines, on_machines, until
 
 
 async def fall_behind(cluster: Machines, value: bytes = b"") -> None:
-    """Found a cluster, and keep server 2 down until the leader has compacted the entries that it lacks."""
-    await cluster.found(3)
+    """Bootstrap a cluster, and keep server 2 down until the leader has compacted the entries that it lacks."""
+    await cluster.bootstrap(3)
     cluster.kill(2)
     await asyncio.sleep(1)
     for number in range(3 * LIMITS.snapshot_entries):

@@ -16,7 +16,7 @@ from raftimpl.node.transport import protocol
 from raftimpl.node.transport.tcp import Acceptor
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from raftproof.torture.simulated.network import NetworkedProcess, VirtualListener, VirtualNetwork
-from raftproof.torture.simulated.server import founder_options, moved, options_for
+from raftproof.torture.simulated.server import initial_member_options, moved, options_for
 from tests.impl.server.machines import Machines, on_machines, until
 
 
@@ -29,13 +29,13 @@ async def twin_of(cluster: Machines) -> Machines:
     twin = Machines()
     twin.seed = "twin"
     twin.network = VirtualNetwork(Random(2))
-    await twin.found(len(cluster))
+    await twin.bootstrap(len(cluster))
     return twin
 
 
 @on_machines
 async def test_equal_options_give_different_ids_which_stay(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     twin = await twin_of(cluster)
     twin.kill(*twin)
     [own] = cluster_ids(cluster)
@@ -50,14 +50,14 @@ async def test_equal_options_give_different_ids_which_stay(cluster: Machines) ->
     assert cluster_ids(cluster) == {own}
 
 
-@pytest.mark.parametrize("has_id", [True, False], ids=["new", "founded by an earlier version"])
+@pytest.mark.parametrize("has_id", [True, False], ids=["new", "bootstrapped by an earlier version"])
 def test_a_server_of_another_cluster_stops_nobody(has_id: bool, monkeypatch: pytest.MonkeyPatch) -> None:
     if not has_id:
         monkeypatch.setattr(Replica, "awaits_cluster_id", False)
 
     @on_machines
     async def scenario(cluster: Machines) -> None:
-        await cluster.found(3)
+        await cluster.bootstrap(3)
         twin = await twin_of(cluster)
         await twin.remove(1)
         await twin.put(2, b"foreign")
@@ -76,7 +76,7 @@ def test_a_server_of_another_cluster_stops_nobody(has_id: bool, monkeypatch: pyt
 
 @on_machines
 async def test_a_foreign_server_without_an_id_does_not_take_the_place_of_an_unmet_member(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     with patch.object(Replica, "awaits_cluster_id", False):
         twin = await twin_of(cluster)
     twin.kill(*twin)
@@ -100,7 +100,7 @@ def test_a_power_failure_does_not_take_the_id_from_a_server(monkeypatch: pytest.
 
     @on_machines
     async def scenario(cluster: Machines) -> None:
-        for number, options in enumerate(founder_options(3)):
+        for number, options in enumerate(initial_member_options(3)):
             cluster.start(number, options)
         await cluster.put(0)
         known = cluster[0].latest.backend.cluster_id
@@ -116,7 +116,7 @@ def test_a_power_failure_does_not_take_the_id_from_a_server(monkeypatch: pytest.
 
 @on_machines
 async def test_a_forced_cluster_lists_its_survivor_at_the_new_address(cluster: Machines) -> None:
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     await cluster.grow("s1")
     cluster.kill(0, 1)
     cluster[1].options = replace(moved(cluster[1].options, "http://new:1"), force_new_cluster=True)
@@ -127,7 +127,7 @@ async def test_a_forced_cluster_lists_its_survivor_at_the_new_address(cluster: M
 
 @on_machines
 async def test_another_cluster_among_its_peers_does_not_keep_a_server_from_joining(cluster: Machines) -> None:
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     cluster.start(9, options_for("foreign", "http://foreign:1", ()))
     await cluster.put(9)
     await cluster.add("s1")
@@ -156,10 +156,10 @@ def test_an_impostor_at_the_address_of_a_member_stops_nobody(is_removed: bool) -
             await acceptor.listen([("s1", 1)])
             acceptor.start()
 
-        await cluster.found(2)
+        await cluster.bootstrap(2)
         cluster.kill(1)
         await asyncio.sleep(0.1)
-        await NetworkedProcess(cluster[1].host, "s1", cluster.network).call(listen())
+        await NetworkedProcess(cluster[1].clock, "s1", cluster.network).call(listen())
         await until(lambda: len(refused) > 3 or cluster[0].error)
         assert cluster[0].error is None
 
@@ -182,7 +182,7 @@ def admitted_at(cluster: Machines, number: int) -> list[int]:
 
 @on_machines
 async def test_a_pause_is_no_emergency(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     start_stranger(cluster, 7)
     cluster[1].process.pause()
     await asyncio.sleep(4)
@@ -195,7 +195,7 @@ async def test_a_pause_is_no_emergency(cluster: Machines) -> None:
 
 @on_machines
 async def test_a_stranger_without_the_id_is_refused_even_without_a_leader(cluster: Machines) -> None:
-    await cluster.found(2)
+    await cluster.bootstrap(2)
     start_stranger(cluster, 7, knows_id=False)
     cluster.kill(0)
     await asyncio.sleep(10)
@@ -207,7 +207,7 @@ async def test_a_stranger_without_the_id_is_refused_even_without_a_leader(cluste
 def test_a_guest_is_forgotten_when_a_leader_is_back(leader: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
-        await cluster.found(2)
+        await cluster.bootstrap(2)
         await cluster.lead(leader)
         start_stranger(cluster, 2)
         await asyncio.sleep(5)
@@ -229,7 +229,7 @@ def test_a_guest_is_forgotten_when_a_leader_is_back(leader: int) -> None:
 
 @on_machines
 async def test_a_member_that_has_moved_unannounced_restores_the_majority(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.kill(1, 2)
     cluster[1].options = moved(cluster[1].options, "http://s1:2")
     cluster[1].start()
@@ -239,7 +239,7 @@ async def test_a_member_that_has_moved_unannounced_restores_the_majority(cluster
     await asyncio.sleep(5)
     await cluster.put(1)
     assert cluster.node(0).state.current_term == term
-    assert cluster.node(0).roster.members[1].peer_urls == ("http://s1:2",)
+    assert cluster.node(0).membership_view.members[1].peer_urls == ("http://s1:2",)
 
 
 async def move_all(cluster: Machines, urls: list[str]) -> None:
@@ -264,7 +264,7 @@ def number_of(member: Member) -> int:
 
 @on_machines
 async def test_all_members_of_a_grown_cluster_move(cluster: Machines) -> None:
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     for host in ("s1", "s2"):
         await cluster.grow(host)
     first = [server.url for server in cluster.values()]
@@ -279,7 +279,7 @@ async def test_all_members_of_a_grown_cluster_move(cluster: Machines) -> None:
 
 @on_machines
 async def test_old_options_do_not_undo_a_member_update(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     await cluster[0].call(lambda api: api.update_member(cluster.id(1), ("http://s1:2",)))
     for initial_cluster in (cluster[1].options.initial_cluster, ""):
         cluster.kill(1)
@@ -289,4 +289,4 @@ async def test_old_options_do_not_undo_a_member_update(cluster: Machines) -> Non
         cluster[1].start()
         await cluster.put(1)
         await asyncio.sleep(2)
-        assert cluster.node(0).roster.members[1].peer_urls == ("http://s1:2",)
+        assert cluster.node(0).membership_view.members[1].peer_urls == ("http://s1:2",)

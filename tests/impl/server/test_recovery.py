@@ -16,9 +16,9 @@ from raftimpl.node.storage.snapshots import Snapshots
 from raftproof.cli.main import main
 from raftproof.torture.simulated.disasters import save_snapshot
 from raftproof.torture.simulated.disk import VirtualDisk
-from raftproof.torture.simulated.server import TIMING, founder_options, options_for
+from raftproof.torture.simulated.server import TIMING, initial_member_options, options_for
 from raftproof.torture.workload import RefusedError
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 from tests.impl.server.machines import Machines, on_machines, until
 from tests.system.cluster.processes import running
 
@@ -27,7 +27,7 @@ from tests.system.cluster.processes import running
 def test_a_server_restarts_with_its_revision_without_a_leader(end: str) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
-        await cluster.found(3)
+        await cluster.bootstrap(3)
         server = cluster[1]
         for number in range(10):
             await cluster.put(1, b"%d" % number)
@@ -60,7 +60,7 @@ def test_an_impossible_commit_index_is_refused(tmp_path: Path, content: bytes, t
 
 @on_machines
 async def test_a_server_that_is_cut_off_gives_no_backup(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.isolate(2)
     await cluster.put(0, b"missed")
     with pytest.raises(RefusedError, match="could lack acknowledged writes"):
@@ -79,7 +79,7 @@ async def force(cluster: Machines, number: int) -> None:
 
 @on_machines
 async def test_a_survivor_keeps_writes_whose_commit_it_has_not_learned(cluster: Machines) -> None:
-    await cluster.found(2)
+    await cluster.bootstrap(2)
     cluster.network.distance_s = 0.05
     await cluster.put(0, b"last")
     cluster.kill(0, 1)
@@ -92,7 +92,7 @@ async def test_a_survivor_keeps_writes_whose_commit_it_has_not_learned(cluster: 
 
 @on_machines
 async def test_a_forced_cluster_keeps_out_old_members_that_it_never_knew(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.isolate(2)
     new = await cluster.add("s3")
     cluster.kill(2)
@@ -109,12 +109,12 @@ async def test_a_forced_cluster_keeps_out_old_members_that_it_never_knew(cluster
     await cluster.put(2)
 
 
-@pytest.mark.parametrize("founders", [1, 3])
-def test_a_majority_with_empty_folders_does_not_start(founders: int) -> None:
+@pytest.mark.parametrize("initial_size", [1, 3])
+def test_a_majority_with_empty_directories_does_not_start(initial_size: int) -> None:
     @on_machines
     async def scenario(cluster: Machines) -> None:
-        await cluster.found(founders)
-        for number in range(founders, 3):
+        await cluster.bootstrap(initial_size)
+        for number in range(initial_size, 3):
             await cluster.grow(f"s{number}")
         cluster.kill(1, 2)
         for number in (1, 2):
@@ -130,8 +130,8 @@ def test_a_majority_with_empty_folders_does_not_start(founders: int) -> None:
 
 
 @on_machines
-async def test_a_wiped_founder_is_refused_by_a_server_that_has_never_met_it(cluster: Machines) -> None:
-    options = founder_options(3)
+async def test_a_wiped_initial_member_is_refused_by_a_server_that_has_never_met_it(cluster: Machines) -> None:
+    options = initial_member_options(3)
     for number in (0, 1):
         cluster.start(number, options[number])
     await asyncio.sleep(3)
@@ -146,7 +146,7 @@ async def test_a_wiped_founder_is_refused_by_a_server_that_has_never_met_it(clus
 
 @on_machines
 async def test_a_joiner_without_the_data_cannot_be_forced(cluster: Machines) -> None:
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     await cluster.add("s1")
     cluster.start(1, options_for("s1", "http://s1:1", ["s0=http://s0:1"], initial_cluster_state="existing"))
     while not cluster[1].latest:
@@ -161,7 +161,7 @@ async def test_a_joiner_without_the_data_cannot_be_forced(cluster: Machines) -> 
 
 @on_machines
 async def test_a_forced_cluster_forgets_the_servers_that_it_has_met(cluster: Machines) -> None:
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     await cluster[0].call(lambda _: cluster.node(0).disk.accept_peer(1, [7]))  # a member whose addition it has missed
     cluster.kill(0)
     await force(cluster, 0)
@@ -206,26 +206,26 @@ def test_the_survivor_of_three_has_all_keys(tmp_path: Path) -> None:
 
 def test_a_cluster_whose_logs_are_all_torn_is_salvaged(tmp_path: Path) -> None:
     """A power failure under disks that ignore flushes (etcd-io/etcd#6191)."""
-    folders = [tmp_path / name for name in ("s1", "s2", "s3")]
+    directories = [tmp_path / name for name in ("s1", "s2", "s3")]
     with running(tmp_path) as cluster:
         written = {f"k{number}": "x" for number in range(20)}
         for key in written:
             cluster.client(0).put(key, "x")
         cluster.client(0).put("torn", "x" * 200)
         assert all(cluster.client(number).get("torn") for number in range(3))
-        for number, folder in enumerate(folders):
+        for number, directory in enumerate(directories):
             cluster.kill(number)
-            segment = folder / "wal/0001.wal"
+            segment = directory / "wal/0001.wal"
             os.truncate(segment, segment.stat().st_size - 100)
         cluster.restart(0)
         assert cluster.exit_code(0) == 2
         assert "raftproof data inspect" in cluster.logs(0)[-1]["msg"]
 
-        assert main(["data", "inspect", *map(str, folders), "--json", str(tmp_path / "report.json")]) == 1
+        assert main(["data", "inspect", *map(str, directories), "--json", str(tmp_path / "report.json")]) == 1
         report = json.loads((tmp_path / "report.json").read_text())
-        best = folders.index(Path(report["best"]))
-        damaged = folders[best].rename(tmp_path / "damaged")
-        assert main(["data", "salvage", str(damaged), str(folders[best])]) == 0
+        best = directories.index(Path(report["best"]))
+        damaged = directories[best].rename(tmp_path / "damaged")
+        assert main(["data", "salvage", str(damaged), str(directories[best])]) == 0
 
         cluster.restart(best)
         assert cluster.exit_code(best) == 2
@@ -235,12 +235,12 @@ def test_a_cluster_whose_logs_are_all_torn_is_salvaged(tmp_path: Path) -> None:
         cluster.restart(best)
         saved = cluster.client(cluster.leader()).all_keys()
         assert written.items() <= saved.items()
-        assert report["folders"][best]["store"] == {"revision": len(saved) + 1, "keys": len(saved)}
+        assert report["directories"][best]["store"] == {"revision": len(saved) + 1, "keys": len(saved)}
 
 
-def test_forcing_an_empty_folder_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_forcing_an_empty_directory_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     assert main(["serve", "--data-dir", str(tmp_path / "typo"), "--force-new-cluster"]) == 2
-    assert "expected the data folder of a surviving server" in capfd.readouterr().err
+    assert "expected the data directory of a surviving server" in capfd.readouterr().err
 
 
 def test_a_mount_point_is_used_and_restored_with_the_data_dir_alone(tmp_path: Path) -> None:

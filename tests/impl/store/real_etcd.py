@@ -88,15 +88,16 @@ class Etcd:
 
 
 @contextmanager
-def running_etcd(folder: Path) -> Iterator[Etcd]:
+def running_etcd(directory: Path) -> Iterator[Etcd]:
     """Run an etcd within a context."""
     client, peer = (f"http://127.0.0.1:{port}" for port in free_ports(2))
     command = [
-        toolchains.etcd(), "--name", "s", "--data-dir", str(folder / "data"), "--log-level", "error", "--logger", "zap",
+        toolchains.etcd(), "--name", "s", "--data-dir", str(directory / "data"),
+        "--log-level", "error", "--logger", "zap",
         "--listen-client-urls", client, "--advertise-client-urls", client,
         "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", f"s={peer}",
     ]  # fmt: skip
-    with (folder / "etcd.log").open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
+    with (directory / "etcd.log").open("wb") as log, subprocess.Popen(command, stdout=log, stderr=log) as process:
         try:
             wait_until_healthy(client)
             yield Etcd(client)

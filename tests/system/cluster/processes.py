@@ -142,13 +142,13 @@ class Running:
 
 
 @contextmanager
-def running(folder: Path, servers: int = 3, options: Sequence[str] = (), absent: int = 0) -> Iterator[Running]:
+def running(directory: Path, servers: int = 3, options: Sequence[str] = (), absent: int = 0) -> Iterator[Running]:
     """Run a cluster within a context.
 
     The last `absent` servers are not started yet: `restart` starts them.
     """
     ports = free_ports(2 * servers)
-    found = Running(start_cluster(folder, list(map(Ports, ports[::2], ports[1::2])), options))
+    found = Running(start_cluster(directory, list(map(Ports, ports[::2], ports[1::2])), options))
     try:
         for number in range(servers - absent, servers):
             found.kill(number)  # before it has done anything

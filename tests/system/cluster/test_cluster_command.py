@@ -19,20 +19,20 @@ COMMAND = [sys.executable, "-m", "raftproof", "cluster"]
 
 @pytest.mark.thorough
 @pytest.mark.parametrize(
-    ("folder", "reason"),
+    ("directory", "reason"),
     [
         (".", r"\S+/s1 is in use by process \d+: .*"),
         ("other", "cannot listen on --listen-peer-urls .* address already in use"),
     ],
 )
-def test_a_second_cluster_on_the_same_ports_fails(tmp_path: Path, folder: str, reason: str) -> None:
+def test_a_second_cluster_on_the_same_ports_fails(tmp_path: Path, directory: str, reason: str) -> None:
     with running(tmp_path, servers=1) as first:
         [options] = [server.options for server in first.servers]
         urls = dict(zip(options[::2], options[1::2], strict=True))
         client, peer = (urls[f"--listen-{whose}-urls"].rpartition(":")[2] for whose in ("client", "peer"))
         arguments = ["--servers", "1", "--client-port", client, "--peer-port", peer]
         second = subprocess.run(
-            [*COMMAND, *arguments, "--data-dir", str(tmp_path / folder)],
+            [*COMMAND, *arguments, "--data-dir", str(tmp_path / directory)],
             timeout=MAX_WAIT_S,
             capture_output=True,
             text=True,
@@ -108,7 +108,7 @@ def test_data_of_a_cluster_of_another_size_is_refused(
     before = sorted(tmp_path.iterdir())
     assert main(["cluster", "--servers", str(servers), "--data-dir", str(tmp_path)]) == 2
     assert capsys.readouterr().err.startswith(
-        f"raftproof: invalid --servers {servers}: {tmp_path}/s1 belongs to a cluster that was founded with 2; "
+        f"raftproof: invalid --servers {servers}: {tmp_path}/s1 belongs to a cluster that was bootstrapped with 2; "
     )
     assert sorted(tmp_path.iterdir()) == before
     launcher.require_same_cluster(tmp_path, 2)

@@ -27,7 +27,7 @@ from tests.system.cluster.processes import MAX_WAIT_S, GatewayError, Running, ru
 
 @on_machines
 async def test_a_lost_server_is_replaced_at_its_address(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.kill(2)
     for number in range(30):
         await cluster.put(0, b"%d" % number)
@@ -41,7 +41,7 @@ async def test_a_lost_server_is_replaced_at_its_address(cluster: Machines) -> No
 @on_machines
 async def test_a_new_server_is_listed_as_a_learner_until_it_votes(cluster: Machines) -> None:
     """A single server adds a second one that does not start: writes continue, as they would not with two voters."""
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     new = await cluster.add("s1")
     await cluster.put(0)
     assert new.is_learner
@@ -59,7 +59,7 @@ async def test_distant_servers_become_voters_under_steady_writes(cluster: Machin
     """The first server alone commits many times as fast as it can replicate. Then it is cut off, and dies."""
     cluster.network.distance_s = 0.06
     cluster.limits = Limits(append_entries=8)
-    await cluster.found(1)
+    await cluster.bootstrap(1)
     acknowledged = set()
 
     async def write() -> None:
@@ -81,7 +81,7 @@ async def test_distant_servers_become_voters_under_steady_writes(cluster: Machin
 
 @on_machines
 async def test_a_learner_is_promoted_only_on_request_and_only_if_it_runs(cluster: Machines) -> None:
-    await cluster.found(2)
+    await cluster.bootstrap(2)
     new = await cluster.add("s2", as_learner=True)
     await cluster.join(new)
     await asyncio.sleep(5)
@@ -101,7 +101,7 @@ async def test_a_learner_is_promoted_only_on_request_and_only_if_it_runs(cluster
 
 @on_machines
 async def test_a_server_that_has_missed_a_join_forms_a_majority_with_the_new_member(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster[2].process.pause()
     new = await cluster.add("s3")
     cluster.kill(2)
@@ -117,7 +117,7 @@ async def test_a_server_that_has_missed_a_join_forms_a_majority_with_the_new_mem
 
 @on_machines
 async def test_a_server_that_has_missed_a_move_forms_a_majority_with_the_moved_member(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster.kill(2)
     await cluster[0].call(lambda api: api.update_member(cluster.id(1), ("http://s1:2",)))
     cluster.kill(0, 1)
@@ -129,7 +129,7 @@ async def test_a_server_that_has_missed_a_move_forms_a_majority_with_the_moved_m
 
 @on_machines
 async def test_a_removal_that_is_never_committed_has_no_effect(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     cluster[0].disk.max_sync_s = 0.1
     removing = asyncio.create_task(cluster.remove(1))
     while not cluster.node(0).state.log.changes:
@@ -149,20 +149,20 @@ async def test_a_removal_that_is_never_committed_has_no_effect(cluster: Machines
 
 @on_machines
 async def test_concurrent_changes_are_decided_one_after_the_other(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     hosts = ("same", "same", "other")
     results = await asyncio.gather(*map(cluster.add, hosts, range(3)), return_exceptions=True)
     assert [str(each) for each in results if isinstance(each, Exception)] == ["etcdserver: Peer URLs already exists"]
     await cluster.put(0)
-    members = cluster.node(0).roster.members
+    members = cluster.node(0).membership_view.members
     assert {each.number: each.id for each in results if isinstance(each, Member)} == {n: members[n].id for n in (3, 4)}
 
 
 @on_machines
 async def test_a_delayed_request_is_dropped_after_another_change(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     leader = cluster.node(0)
-    delayed = ENCODER.encode(MemberChange(leader.roster.members[1], leader.replica.last_change, 7))
+    delayed = ENCODER.encode(MemberChange(leader.membership_view.members[1], leader.replica.last_change, 7))
     await cluster.remove(2)
     leader.receive(1, ForwardedRequest(leader.state.current_term, delayed, Change(1, Membership.REMOVED)))
     await cluster.put(0)
@@ -171,7 +171,7 @@ async def test_a_delayed_request_is_dropped_after_another_change(cluster: Machin
 
 @on_machines
 async def test_members_remove_themselves_answer_and_stop(cluster: Machines) -> None:
-    await cluster.found(3)
+    await cluster.bootstrap(3)
     for number in (2, 0):  # a follower, then the leader
         await cluster.remove(number, through=number)
         for _ in range(2):

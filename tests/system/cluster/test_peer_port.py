@@ -33,7 +33,7 @@ from raftimpl.node.transport.tcp import TcpTransport
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.store.requests import Put
 from tests.impl.node.replicas import encode_batch, new_replica
-from tests.impl.node.storage.folders import roster_of
+from tests.impl.node.storage.directories import membership_view_of
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running
 
 NAMES = ("s1", "s2", "s3")
@@ -95,9 +95,9 @@ def snapshot_after(index: int) -> tuple[bytes, bytes]:
 class FaultyMember:
     """The real member s3, but it sends false messages."""
 
-    def __init__(self, own: Members, folder: DataDir) -> None:
-        self.dialer = Dialer(own, folder, ())
-        self.transport = TcpTransport(self.dialer, folder)
+    def __init__(self, own: Members, directory: DataDir) -> None:
+        self.dialer = Dialer(own, directory, ())
+        self.transport = TcpTransport(self.dialer, directory)
 
     async def send_all(self, cluster: Running) -> None:
         """Send each false message to each server until it is refused."""
@@ -105,7 +105,7 @@ class FaultyMember:
         node = Mock(Driver)
         node.heard_from = node.disconnected = Mock()
         self.transport.start(node)
-        self.transport.set_roster(roster_of(self.dialer.own))
+        self.transport.set_membership_view(membership_view_of(self.dialer.own))
         try:
             for server in (0, 1):
                 for reason, send in FALSE_MESSAGES.items():
@@ -164,11 +164,11 @@ def test_a_member_that_sends_false_messages_does_not_stop_the_others(cluster: Ru
         Member(server, id_of(TOKEN, "member", NAMES[server]), NAMES[server], (urls[server],)) for server in range(3)
     ]
     own = Members(CLUSTER, 2, 3, tuple(members))
-    folder = DataDir.create_or_open(tmp_path / "s3", own)
+    directory = DataDir.create_or_open(tmp_path / "s3", own)
 
     async def main() -> None:
-        await FaultyMember(own, folder).send_all(cluster)
+        await FaultyMember(own, directory).send_all(cluster)
 
     asyncio.run(main())
-    folder.close()
+    directory.close()
     require_undisturbed(cluster)

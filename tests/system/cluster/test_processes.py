@@ -82,7 +82,7 @@ def test_a_stopping_leader_transfers_leadership_and_exits_with_0(tmp_path: Path)
 
 
 @pytest.mark.thorough
-def test_a_folder_in_use_or_of_another_server_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
+def test_a_directory_in_use_or_of_another_server_is_refused(tmp_path: Path, capfd: pytest.CaptureFixture[str]) -> None:
     with running(tmp_path, servers=1) as cluster:
         assert main(["serve", *cluster.servers[0].options]) == 2
         assert "is in use by process" in last_message(capfd)
@@ -94,7 +94,7 @@ def test_a_folder_in_use_or_of_another_server_is_refused(tmp_path: Path, capfd: 
 
 @pytest.mark.thorough
 def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path) -> None:
-    """Two of three servers have new data folders. The third one distrusts them, but they are the majority."""
+    """Two of three servers have new data directories. The third one distrusts them, but they are the majority."""
     with running(tmp_path) as cluster:
         cluster.client(0).put("name", "x")
         for server in range(3):
@@ -104,33 +104,35 @@ def test_one_server_that_distrusts_the_others_does_not_stop_them(tmp_path: Path)
             cluster.restart(server)
         cluster.client(cluster.leader()).put("name", "y")
         cluster.restart(2)
-        cluster.wait_for_log(2, "has seen s1 with another data folder")
+        cluster.wait_for_log(2, "has seen s1 with another data directory")
         time.sleep(3)
         cluster.client(0).put("name", "z")
         assert cluster.client(1).get("name") == "z"
 
 
 @pytest.mark.thorough
-@pytest.mark.parametrize("folder", ["new", "older"])
-def test_a_server_with_lost_state_stops(tmp_path: Path, folder: str) -> None:
+@pytest.mark.parametrize("directory", ["new", "older"])
+def test_a_server_with_lost_state_stops(tmp_path: Path, directory: str) -> None:
     with running(tmp_path) as cluster:
         cluster.client(0).put("name", "x")
         data = tmp_path / cluster.servers[1].name
         copy = tmp_path / "copy"
         cluster.terminate(1)
-        if folder == "older":
+        if directory == "older":
             shutil.copytree(data, copy)
             cluster.restart(1)
             cluster.wait_until_ready()
             cluster.client(1).put("name", "y")
             cluster.terminate(1)
         data.rename(tmp_path / "kept")
-        if folder == "older":
+        if directory == "older":
             shutil.copytree(copy, data)
         for _ in range(2):
             cluster.restart(1)
             assert cluster.exit_code(1) == 2
-            reason = "s2 has already been bootstrapped" if folder == "new" else "has seen s2 with another data folder"
+            reason = (
+                "s2 has already been bootstrapped" if directory == "new" else "has seen s2 with another data directory"
+            )
             assert reason in str(cluster.logs(1)[-1]["msg"])
         shutil.rmtree(data, ignore_errors=True)
         (tmp_path / "kept").rename(data)
@@ -159,7 +161,7 @@ def test_the_error_for_an_unwritable_trace_contains_its_path(tmp_path: Path, cap
     assert (tmp_path / "notes").read_text() == "a line\na line without an end"
 
 
-def test_the_error_for_an_impossible_folder_contains_its_name(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_error_for_an_impossible_directory_contains_its_name(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["cluster", "--data-dir", "/proc/x"]) == 2
     assert capsys.readouterr().err == "raftproof: --data-dir: cannot write to /proc/x: No such file or directory\n"
 

@@ -1,4 +1,4 @@
-"""Servers, data folders and backups of earlier commits, which the tests take from the history of the repository."""
+"""Servers, data directories and backups of earlier commits, which the tests take from the history of the repository."""
 
 import os
 import shutil
@@ -61,19 +61,19 @@ def test_a_configuration_has_the_field_of_joint_consensus_only_while_it_is_joint
 
 
 @contextmanager
-def running_commit(commit: str, folder: Path) -> Iterator[Running]:
+def running_commit(commit: str, directory: Path) -> Iterator[Running]:
     """Run three servers of a commit. A server that is restarted has the current code."""
     packages = ("spec", "impl", "checker")
-    archive = folder / "code.tar"
+    archive = directory / "code.tar"
     command = ["git", "-C", ROOT, "archive", "--output", archive, commit, *packages]
     if not shutil.which("git") or subprocess.run(command, capture_output=True, check=False).returncode:
         pytest.skip(f"this copy of the repository does not have the commit {commit}")
-    subprocess.run(["tar", "-xf", archive], cwd=folder, check=True)
-    if not (folder / "checker/raftproof").exists():
-        (folder / "checker/raftproof.py").write_text(OLD_MAIN)
+    subprocess.run(["tar", "-xf", archive], cwd=directory, check=True)
+    if not (directory / "checker/raftproof").exists():
+        (directory / "checker/raftproof.py").write_text(OLD_MAIN)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setenv("PYTHONPATH", os.pathsep.join(str(folder / package) for package in packages))
-        with running(folder, options=["--snapshot-count", "20"]) as cluster:
+        patch.setenv("PYTHONPATH", os.pathsep.join(str(directory / package) for package in packages))
+        with running(directory, options=["--snapshot-count", "20"]) as cluster:
             patch.undo()
             cluster.wait_for_log(0, '"serving"')
             [serving] = [line for line in cluster.logs(0) if line["msg"] == "serving"]

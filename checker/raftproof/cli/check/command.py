@@ -28,7 +28,7 @@ from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
 from raftproof.engine.partitions import Partition, PartitionedCheck
 from raftproof.errors import UsageError
-from raftproof.files import require_folder, require_writable, write_file
+from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Network, Property, System
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.bounds import Bounds
@@ -97,7 +97,7 @@ class CheckOptions:
 
     def __post_init__(self) -> None:
         require_writable(self.json)
-        require_folder(self.save, "--save")
+        require_directory(self.save, "--save")
 
     def tasks(self) -> AbstractContextManager[Tasks]:
         o.require_range("--workers", self.workers, 1, MAX_WORKERS)
@@ -361,7 +361,7 @@ def explore_in_partitions(
     problem: RaftCheck, options: CheckOptions, partitions: int | None, checkpoint: Path | None
 ) -> Result:
     o.require_range("--partitions", partitions, 1, MAX_PARTITIONS)
-    require_folder(checkpoint, "--checkpoint")
+    require_directory(checkpoint, "--checkpoint")
     if partitions is None:  # a single partition would leave nothing to resume or to distribute
         partitions = 2 if checkpoint or options.ray else 1
     limits = options.limits

@@ -14,7 +14,7 @@ MAX_PORT = 65535
 
 CLUSTER = o.OptionGroup("Cluster")
 
-DATA_DIR = CLUSTER.option("DIR", "Folder for the data and the logs. [default: a temporary one]")
+DATA_DIR = CLUSTER.option("DIR", "Directory for the data and the logs. [default: a temporary one]")
 
 
 def cluster(

@@ -1,4 +1,4 @@
-"""`raftproof data`: inspect or salvage a data folder."""
+"""`raftproof data`: inspect or salvage a data directory."""
 
 from pathlib import Path
 from typing import Annotated
@@ -11,22 +11,22 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.serve import SERVER
 from raftproof.files import require_writable
 
-FOLDERS = typer.Argument(metavar="DIR...", help="Data folders of stopped servers, or of nodes of the library.")
-FOLDER = typer.Argument(metavar="DIR", help="The damaged data folder. It is only read.")
-TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty folder for the copy.")
+DIRECTORIES = typer.Argument(metavar="DIR...", help="Data directories of stopped servers, or of nodes of the library.")
+DIRECTORY = typer.Argument(metavar="DIR", help="The damaged data directory. It is only read.")
+TARGET = typer.Argument(metavar="NEW_DIR", help="A new or empty directory for the copy.")
 NAME = SERVER.option("NAME", "Name of the server. Needed only if the file `identity` is lost.")
 
 
-def inspect(folders: Annotated[list[Path], FOLDERS], json: o.JsonOption = None) -> int:
-    """Find the damage in data folders, and tell which entries `raftproof data salvage` would keep and lose.
+def inspect(directories: Annotated[list[Path], DIRECTORIES], json: o.JsonOption = None) -> int:
+    """Find the damage in data directories, and tell which entries `raftproof data salvage` would keep and lose.
 
-    It changes no byte. Give the folders of all servers: it then names the one with the latest log. For a key-value
+    It changes no byte. Give the directories of all servers: it then names the one with the latest log. For a key-value
     store, it also prints the revision and the number of keys that would be left.
 
     Exit codes:
-      0  all folders are intact
-      1  a folder is damaged
-      2  a folder is in use, is not a data folder, or cannot be read
+      0  all directories are intact
+      1  a directory is damaged
+      2  a directory is in use, is not a data directory, or cannot be read
 
     Examples:
       raftproof data inspect s1.raftproof
@@ -38,8 +38,8 @@ def inspect(folders: Annotated[list[Path], FOLDERS], json: o.JsonOption = None) 
         from raftproof.cli.data.report import inspection_document, inspection_text, report_of
 
     reports = []
-    for folder in folders:
-        with o.server_errors_as_usage_errors(), inspected(folder) as found:
+    for directory in directories:
+        with o.server_errors_as_usage_errors(), inspected(directory) as found:
             reports.append(report_of(found))
     write_document("data", inspection_document(reports), json)
     print_text(inspection_text(reports), json)
@@ -47,22 +47,22 @@ def inspect(folders: Annotated[list[Path], FOLDERS], json: o.JsonOption = None) 
 
 
 def salvage(
-    folder: Annotated[Path, FOLDER],
+    directory: Annotated[Path, DIRECTORY],
     target: Annotated[Path, TARGET],
     name: Annotated[str | None, NAME] = None,
     json: o.JsonOption = None,
 ) -> int:
-    """Copy the usable data of a damaged data folder into a new folder, which can only begin a new cluster.
+    """Copy the usable data of a damaged data directory into a new directory, which can only begin a new cluster.
 
     This is the last resort: acknowledged writes may be lost. If a majority of the servers is intact, replace the
-    damaged one instead. First choose the best folder with `raftproof data inspect`.
+    damaged one instead. First choose the best directory with `raftproof data inspect`.
 
     The copy may lack votes and entries, so it never joins the old cluster. Start it once with --force-new-cluster (in
-    the library, force_new_cluster=True). Then add the other servers as new members, with empty folders.
+    the library, force_new_cluster=True). Then add the other servers as new members, with empty directories.
 
     Exit codes:
       0  the copy is complete and durable
-      2  nothing can be saved, or a folder is unusable
+      2  nothing can be saved, or a directory is unusable
 
     Examples:
       raftproof data salvage data/s1 data/s1.salvaged
@@ -73,7 +73,7 @@ def salvage(
         from raftimpl.node.storage.inspection import inspected
         from raftproof.cli.data.report import report_of, salvage_document, salvage_text
 
-    with o.server_errors_as_usage_errors(), inspected(folder) as found:
+    with o.server_errors_as_usage_errors(), inspected(directory) as found:
         server = salvage(found, target, name)
         report = report_of(found)
     write_document("data", salvage_document(report, target), json)

@@ -11,8 +11,8 @@ from raftimpl.node.salvage import salvaged_replica
 from raftimpl.node.storage.inspection import Inspection
 from raftimpl.store.machine import StoreMachine
 
-MAX_SHOWN_FINDINGS = 10
-"""For each folder in the text. The JSON document has all."""
+MAX_SHOWN_DAMAGE = 10
+"""For each directory in the text. The JSON document has all."""
 
 
 class StoreReport(msgspec.Struct, frozen=True):
@@ -22,7 +22,7 @@ class StoreReport(msgspec.Struct, frozen=True):
     keys: int
 
 
-class FolderReport(msgspec.Struct, frozen=True):
+class DirectoryReport(msgspec.Struct, frozen=True):
     """The result of an `Inspection`, which describes most fields. None means unknown.
 
     The snapshot up to `snapshot_index` and the entries up to `last_index` can be saved.
@@ -47,8 +47,8 @@ class FolderReport(msgspec.Struct, frozen=True):
     store: StoreReport | None
 
 
-def report_of(found: Inspection) -> FolderReport:
-    return FolderReport(
+def report_of(found: Inspection) -> DirectoryReport:
+    return DirectoryReport(
         path=str(found.path),
         damage=found.damage,
         is_salvaged=found.is_salvaged,
@@ -80,8 +80,8 @@ def store_in(found: Inspection) -> StoreReport | None:
     return StoreReport(store.revision, len(store.to_snapshot().keys))
 
 
-def best_of(reports: Sequence[FolderReport]) -> FolderReport | None:
-    """Return the folder with the most up-to-date log (section 5.4.1); None if all are empty, or clusters differ."""
+def best_of(reports: Sequence[DirectoryReport]) -> DirectoryReport | None:
+    """Return the directory with the most up-to-date log (section 5.4.1); None if all are empty, or clusters differ."""
     usable = [report for report in reports if report.last_index]
     clusters = {report.cluster_id for report in usable} - {None}
     generations = {report.generation for report in usable} - {None}
@@ -93,29 +93,29 @@ def best_of(reports: Sequence[FolderReport]) -> FolderReport | None:
     return max(ahead, key=lambda report: report.last_index, default=latest)
 
 
-def inspection_document(reports: Sequence[FolderReport]) -> dict[str, Any]:
+def inspection_document(reports: Sequence[DirectoryReport]) -> dict[str, Any]:
     best = best_of(reports)
-    return {"folders": msgspec.to_builtins(reports), "best": best.path if best else None}
+    return {"directories": msgspec.to_builtins(reports), "best": best.path if best else None}
 
 
-def salvage_document(report: FolderReport, target: Path) -> dict[str, Any]:
-    return {"folders": msgspec.to_builtins([report]), "copy": str(target)}
+def salvage_document(report: DirectoryReport, target: Path) -> dict[str, Any]:
+    return {"directories": msgspec.to_builtins([report]), "copy": str(target)}
 
 
-def inspection_text(reports: Sequence[FolderReport]) -> str:
-    return "\n\n".join(filter(None, [*map(folder_text, reports), "\n".join(conclusion(reports))]))
+def inspection_text(reports: Sequence[DirectoryReport]) -> str:
+    return "\n\n".join(filter(None, [*map(directory_text, reports), "\n".join(conclusion(reports))]))
 
 
-def salvage_text(report: FolderReport, target: Path, server: str) -> str:
+def salvage_text(report: DirectoryReport, target: Path, server: str) -> str:
     return (
-        f"{folder_text(report)}\n\n"
+        f"{directory_text(report)}\n\n"
         f"Saved entries 1 to {report.last_index} in {target}. Keep all old servers off.\n"
-        f"Start server {server} with this folder, once with --force-new-cluster (force_new_cluster=True).\n"
+        f"Start server {server} with this directory, once with --force-new-cluster (force_new_cluster=True).\n"
         "Then add the other servers as new members."
     )
 
 
-def conclusion(reports: Sequence[FolderReport]) -> list[str]:
+def conclusion(reports: Sequence[DirectoryReport]) -> list[str]:
     best = best_of(reports)
     lines = []
     if best and len(reports) > 1:
@@ -124,26 +124,26 @@ def conclusion(reports: Sequence[FolderReport]) -> list[str]:
         if committed > best.last_index:
             lines.append(f"It lacks the committed {entries(best.last_index + 1, committed)}.")
     elif not best and any(report.last_index for report in reports):
-        lines.append("The folders belong to different clusters, so their logs cannot be compared.")
+        lines.append("The directories belong to different clusters, so their logs cannot be compared.")
     if any(report.damage for report in reports):
         lines.append("If a majority of the servers is intact, replace the damaged ones: then nothing is lost.")
         lines.append(f"Otherwise, {last_resort(best)}")
     return lines
 
 
-def last_resort(best: FolderReport | None) -> str:
+def last_resort(best: DirectoryReport | None) -> str:
     if best is None:
-        return "inspect the other folders of the cluster, or restore a backup."
+        return "inspect the other directories of the cluster, or restore a backup."
     if best.damage:
         return f"run: raftproof data salvage {best.path} NEW_DIR"
     return f"start {best.path} with --force-new-cluster (force_new_cluster=True)."
 
 
-def folder_text(report: FolderReport) -> str:
+def directory_text(report: DirectoryReport) -> str:
     rows = [("server", f"{report.server or 'unknown'}, of cluster {report.cluster_id or 'unknown'}")]
-    rows += [("damage", finding) for finding in report.damage[:MAX_SHOWN_FINDINGS]]
-    if len(report.damage) > MAX_SHOWN_FINDINGS:
-        rows.append(("damage", f"and {len(report.damage) - MAX_SHOWN_FINDINGS} more places"))
+    rows += [("damage", description) for description in report.damage[:MAX_SHOWN_DAMAGE]]
+    if len(report.damage) > MAX_SHOWN_DAMAGE:
+        rows.append(("damage", f"and {len(report.damage) - MAX_SHOWN_DAMAGE} more places"))
     vote = "no vote" if report.voted_for is None else f"voted for server number {report.voted_for}"
     rows.append(("term", f"{report.current_term}, {vote}" + ("" if report.knows_end else "; later ones may be lost")))
     rows.append(("readable", readable_text(report)))
@@ -159,14 +159,14 @@ def folder_text(report: FolderReport) -> str:
     return "\n".join([heading, *(f"  {label:<9} {text}" for label, text in rows)])
 
 
-def readable_text(report: FolderReport) -> str:
+def readable_text(report: DirectoryReport) -> str:
     if not report.last_index:
         return "no entry" + (": nothing can be saved" if report.damage else "")
     snapshot = f" (up to {report.snapshot_index} in a snapshot)" if report.snapshot_index else ""
     return f"{entries(1, report.last_index)}{snapshot}, last term {report.last_term or 'unknown'}"
 
 
-def losses(report: FolderReport) -> list[str]:
+def losses(report: DirectoryReport) -> list[str]:
     if report.is_complete:
         return ["no entry"]
     committed = max(report.commit_index or 0, report.last_index)

@@ -12,7 +12,7 @@ from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_text
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import progress_on_stderr
-from raftproof.files import require_folder, require_writable
+from raftproof.files import require_directory, require_writable
 from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
 from raftproof.raft.mutants.runner import check_mutants, check_mutants_on_workers, verdict_of_mutants
 from raftproof.raft.rules import code_of, variant_name, variant_named
@@ -54,7 +54,7 @@ def mutants(
         typer.echo(mutant_list(chosen))
         return SUCCESS
     require_writable(json)
-    require_folder(save, "--save")
+    require_directory(save, "--save")
     with progress_on_stderr("mutants") as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
         rows = check_mutants_on_workers(chosen, tasks, progress) if ray else list(check_mutants(chosen, progress))
     documents = []

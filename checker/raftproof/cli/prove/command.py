@@ -15,7 +15,7 @@ from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.cli.prove.report import code_report, theorems_report
 from raftproof.errors import UsageError
-from raftproof.files import require_folder, require_writable, write_file
+from raftproof.files import require_directory, require_writable, write_file
 from raftproof.prove import (
     CodeOptions,
     CodeProof,
@@ -95,7 +95,7 @@ def prove(
     variant = variant_name(mutant, rules)
     variant_named(variant)
     require_writable(json, write_certificate)
-    require_folder(smtlib, "--smtlib")
+    require_directory(smtlib, "--smtlib")
     outcomes: list[Outcome] = []
     if subject in ("all", "quorum"):
         outcomes += prove_quorums()

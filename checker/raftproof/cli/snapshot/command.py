@@ -18,7 +18,7 @@ from raftproof.files import open_without_waiting, require_writable
 BACKUP = o.OptionGroup("The backup")
 
 FILE = typer.Argument(metavar="FILE", help="A file from `etcdctl snapshot save`.")
-DATA_DIR = SERVER.option("DIR", "New folder for the data. [default: NAME.raftproof]")
+DATA_DIR = SERVER.option("DIR", "New directory for the data. [default: NAME.raftproof]")
 SKIP_HASH_CHECK = BACKUP.flag("Accept a file without a hash.", "--skip-hash-check")
 BUMP_REVISION = BACKUP.option("N", "Increase the revision, so that clients do not see an old one again.")
 MARK_COMPACTED = BACKUP.flag("Compact the store at that revision; required with --bump-revision.", "--mark-compacted")
@@ -61,14 +61,14 @@ def restore(
     bump_revision: Annotated[int, BUMP_REVISION] = 0,
     mark_compacted: Annotated[bool, MARK_COMPACTED] = False,
 ) -> int:
-    """Create the data folder of one server of a new cluster that begins with a backup.
+    """Create the data directory of one server of a new cluster that begins with a backup.
 
     Run it for each server, with the same file and its own --name. Then start the servers with `raftproof serve` and the
     same options. All keys, revisions and leases are those of the backup; the time of each lease starts again.
 
     Exit codes:
       0  restored
-      2  invalid options, invalid file, or unusable folder
+      2  invalid options, invalid file, or unusable directory
 
     Examples:
       raftproof snapshot restore backup.db --name s1 --data-dir s1 --initial-cluster-token restored \\

@@ -15,7 +15,7 @@ from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.output import print_text, write_document
 from raftproof.cli.progress import status_on_stderr
 from raftproof.errors import UsageError
-from raftproof.files import require_folder, require_writable
+from raftproof.files import require_directory, require_writable
 from raftproof.raft.rules import code_of, variant_name
 from raftproof.tasks import tasks_on
 
@@ -29,7 +29,7 @@ SECONDS = RUNS.option("SECONDS", "Duration of the faults in a run. With --simula
 SEED = RUNS.option("N", "Seed of the first run; later runs count up. [default: a new one]")
 RUN_COUNT = RUNS.option("N", "Number of runs. [default: 1; with --simulated, as many as fit in the time]")
 FAULTS = RUNS.option("N", "With --simulated: use only the first N faults of the schedule.")
-KEEP = o.OUTPUT.option("DIR", "Folder for the files of a run with findings. [default: a temporary one]")
+KEEP = o.OUTPUT.option("DIR", "Directory for the files of a run with violations. [default: a temporary one]")
 
 
 def torture(
@@ -48,7 +48,7 @@ def torture(
     """Run clusters under faults, and judge their behaviour.
 
     Clients on all servers record their requests, and the servers record their steps; both recordings are judged. After
-    the last fault, the cluster must recover completely. The files of a run with findings are kept.
+    the last fault, the cluster must recover completely. The files of a run with violations are kept.
 
     By default, the servers are processes with proxies between them. They suffer kill -9, pauses, slow and cut links,
     torn and damaged logs, replacement after the loss of a disk, and (as root) full disks. A seed repeats the faults,
@@ -80,11 +80,11 @@ def torture(
     if ray and not simulated:
         raise UsageError("--ray needs --simulated")
     require_writable(json)
-    require_folder(keep, "--keep")
+    require_directory(keep, "--keep")
     with o.importing_server():
         from raftproof.cli.torture.report import mutant_list, torture_document, torture_text
         from raftproof.torture.mutants import mutant_named
-        from raftproof.torture.runs import Plan, verdict_of_runs
+        from raftproof.torture.runs import TorturePlan, verdict_of_runs
         from raftproof.torture.series import run_series
 
     if mutant == "list":
@@ -92,7 +92,7 @@ def torture(
         return SUCCESS
     variant = variant_name(mutant, rules)
     broken = mutant_named(variant) if variant else None
-    plan = Plan(o.seed_or_random(seed), servers, broken, None if simulated else seconds, faults)
+    plan = TorturePlan(o.seed_or_random(seed), servers, broken, None if simulated else seconds, faults)
     if not simulated:
         runs = runs or 1
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process

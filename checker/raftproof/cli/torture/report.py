@@ -8,7 +8,7 @@ from typing import Any
 from raftproof.raft.rules import variant_text
 from raftproof.torture.checks import HISTORY_FILE, TRACE_FILE
 from raftproof.torture.mutants import MUTANTS
-from raftproof.torture.runs import Plan, TortureRun, verdict_of_runs
+from raftproof.torture.runs import TorturePlan, TortureRun, verdict_of_runs
 
 CHECKS = (
     "the clients' history: linearizable, revisions included (raftproof judge history, model etcd)",
@@ -23,14 +23,14 @@ CHECKS = (
 )
 
 MAX_DETAIL_LINES = 30
-"""Lines of a finding that are shown after its first; the commands below it show the rest."""
+"""Lines of a violation that are shown after its first; the commands below it show the rest."""
 
 
 def mutant_list() -> str:
     return "\n".join(f"{mutant.name:34} {mutant.description}" for mutant in MUTANTS.values())
 
 
-def cluster_text(plan: Plan) -> str:
+def cluster_text(plan: TorturePlan) -> str:
     kind = "simulated" if plan.seconds is None else "real processes"
     return f"{plan.servers} servers, {kind}{variant_text(plan.mutant.name if plan.mutant else None)}"
 
@@ -44,7 +44,7 @@ def totals(runs: Sequence[TortureRun]) -> dict[str, Counter[str]]:
     }
 
 
-def torture_text(plan: Plan, runs: Sequence[TortureRun], seconds: float) -> str:
+def torture_text(plan: TorturePlan, runs: Sequence[TortureRun], seconds: float) -> str:
     """Return the report of a series of runs that began with this plan. The first line is the verdict."""
     count = "1 run" if len(runs) == 1 else f"{len(runs)} runs"
     lines = [f"{verdict_of_runs(runs).upper()}: {cluster_text(plan)}, {count} ({seconds:.0f} s)"]
@@ -53,27 +53,27 @@ def torture_text(plan: Plan, runs: Sequence[TortureRun], seconds: float) -> str:
         lines.append(f"{title}: {listed or 'none'}")
     lines += ["judged:", *(f"  {check}" for check in CHECKS)]
     for run in runs:
-        if run.findings:
-            lines += finding_lines(run)
+        if run.violations:
+            lines += violation_lines(run)
     return "\n".join(lines)
 
 
-def finding_lines(run: TortureRun) -> Iterator[str]:
-    """Yield the findings of a run, and the commands that repeat and judge it."""
+def violation_lines(run: TortureRun) -> Iterator[str]:
+    """Yield the violations of a run, and the commands that repeat and judge it."""
     yield f"\nseed {run.seed}: {run.verdict}"
-    for finding in run.findings:
-        first, *details = finding.text.splitlines()
-        yield f"  {finding.check}: {first}"
+    for violation in run.violations:
+        first, *details = violation.text.splitlines()
+        yield f"  {violation.check}: {first}"
         yield from (f"    {line}" for line in details[:MAX_DETAIL_LINES])
-    yield f"  logs and recordings: {run.folder}"
+    yield f"  logs and recordings: {run.directory}"
     yield "  to repeat the run:"
     yield f"    {shlex.join(run.repeat)}"
     yield "  to judge it again:"
-    yield f"    raftproof judge history {shlex.quote(str(run.folder / HISTORY_FILE))} --format json --model etcd"
-    yield f"    raftproof judge trace {shlex.quote(str(run.folder / TRACE_FILE))}"
+    yield f"    raftproof judge history {shlex.quote(str(run.directory / HISTORY_FILE))} --format json --model etcd"
+    yield f"    raftproof judge trace {shlex.quote(str(run.directory / TRACE_FILE))}"
 
 
-def torture_document(plan: Plan, runs: Sequence[TortureRun], seconds: float) -> dict[str, Any]:
+def torture_document(plan: TorturePlan, runs: Sequence[TortureRun], seconds: float) -> dict[str, Any]:
     return {
         "verdict": verdict_of_runs(runs),
         "what": cluster_text(plan),
@@ -90,6 +90,8 @@ def run_document(run: TortureRun) -> dict[str, Any]:
         "verdict": run.verdict,
         "seconds": round(run.seconds, 2),
         "repeat": shlex.join(run.repeat),
-        "folder": str(run.folder) if run.findings else None,
-        "findings": [{"judge": each.check, "what": each.text, "open": each.is_inconclusive} for each in run.findings],
+        "directory": str(run.directory) if run.violations else None,
+        "violations": [
+            {"judge": each.check, "what": each.text, "open": each.is_inconclusive} for each in run.violations
+        ],
     }

@@ -24,10 +24,10 @@ from raftimpl.server.config.options import configuration_of, options_of
 from raftimpl.server.process import EXIT_UNUSABLE
 from raftimpl.store.machine import StoreMachine
 from raftproof.launcher import local_url, server_options
-from raftproof.torture.checks import POLL_INTERVAL_S, Finding, poll_until_gone
+from raftproof.torture.checks import POLL_INTERVAL_S, TortureViolation, poll_until_gone
 from raftproof.torture.nemesis import LEADER, Fault, FaultKinds, Link
 from raftproof.torture.processes.disk import ServerDisk
-from raftproof.torture.processes.gateway import Gateway
+from raftproof.torture.processes.gateway import GatewayClient
 from raftproof.torture.processes.ports import free_ports
 from raftproof.torture.processes.proxies import Proxy
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
@@ -48,7 +48,7 @@ class SyncedLog(NamedTuple):
     length: int
 
 
-class RealCluster(Gateway):
+class RealCluster(GatewayClient):
     """Servers 0, 1, ..., each a process or down."""
 
     max_pause_s = 0.1
@@ -56,8 +56,8 @@ class RealCluster(Gateway):
     recovery_timeout_s = 60.0
     """Long, because the machine may be busy."""
 
-    def __init__(self, folder: Path, servers: int, mutant: str | None, kinds: FaultKinds) -> None:
-        self.folder = folder
+    def __init__(self, directory: Path, servers: int, mutant: str | None, kinds: FaultKinds) -> None:
+        self.directory = directory
         self._mutant = mutant
         self._kinds = kinds
         self.names = [f"s{server}" for server in range(servers)]
@@ -67,13 +67,13 @@ class RealCluster(Gateway):
         pairs = permutations(range(servers), 2)
         self.proxies: dict[Link, Proxy] = {(one, other): Proxy(self._peer_ports[other]) for one, other in pairs}
         """For each ordered pair of servers, the proxy for the connections that the first one opens."""
-        self.disks = [ServerDisk(folder / "disks" / name) for name in self.names]
+        self.disks = [ServerDisk(directory / "disks" / name) for name in self.names]
         self._replacements = [0] * servers
         """How often each server was replaced by a new member."""
         self.is_replacing = False
         self.processes: dict[int, Process] = {}
         """The process of each server that is up."""
-        self.findings: list[Finding] = []
+        self.violations: list[TortureViolation] = []
         self.counts: Counter[str] = Counter()
         self.may_stop: set[int] = set()
         """Servers with a full or damaged disk, which may stop."""
@@ -89,7 +89,7 @@ class RealCluster(Gateway):
         for server in range(self.servers):
             await self.start(server)
         if await poll_until_gone(self.lacks_leader, self.recovery_timeout_s):
-            self.findings.append(Finding("liveness", "there is no leader after the start of the cluster"))
+            self.violations.append(TortureViolation("liveness", "there is no leader after the start of the cluster"))
 
     async def end(self) -> list[Replica]:
         """Kill all servers; return the replicas that result from their snapshots and whole logs."""
@@ -108,11 +108,11 @@ class RealCluster(Gateway):
 
     def _replica(self, server: int) -> Replica:
         configuration = configuration_of(options_of(self.options(server), "options"))
-        folder = DataDir.create_or_open(self.data_of(server), configuration.members)
+        directory = DataDir.create_or_open(self.data_of(server), configuration.members)
         try:
-            return replica_from_disk(folder, folder.durable.log.last_index, StoreMachine)
+            return replica_from_disk(directory, directory.durable.log.last_index, StoreMachine)
         finally:
-            folder.close()
+            directory.close()
 
     # Start and stop
 
@@ -125,10 +125,10 @@ class RealCluster(Gateway):
         return self.disks[server].path / "data"
 
     def trace_of(self, server: int) -> Path:
-        return self.folder / f"{self.name_of(server)}.trace"
+        return self.directory / f"{self.name_of(server)}.trace"
 
     def log_of(self, server: int) -> Path:
-        return self.folder / f"{self.name_of(server)}.log"
+        return self.directory / f"{self.name_of(server)}.log"
 
     def options(self, server: int) -> dict[str, str]:
         """Return the options of a server. The peers' URLs are those of the proxies."""
@@ -204,7 +204,7 @@ class RealCluster(Gateway):
             self.counts["stopped by the disk"] += 1
             return
         text = f"s{server} stopped with exit code {code}: {tail_of(self.log_of(server))}"
-        self.findings.append(Finding("servers", text))
+        self.violations.append(TortureViolation("servers", text))
 
     async def kill(self, server: int) -> None:
         """Kill a server (kill -9), unless its files are locked by `keep_down`."""
@@ -264,7 +264,7 @@ class RealCluster(Gateway):
         return await self.leader() is None
 
     def traces(self) -> list[bytes]:
-        return [path.read_bytes() for path in sorted(self.folder.glob("*.trace"))]
+        return [path.read_bytes() for path in sorted(self.directory.glob("*.trace"))]
 
     async def replace(self, server: int, member: str) -> None:
         """Replace a server that is down by a new member with an empty disk. Retry while other faults prevent it."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from random import Random
 
-from raftproof.torture.checks import Finding
+from raftproof.torture.checks import TortureViolation
 from raftproof.torture.nemesis import Fault, FaultKind, FaultKinds
 from raftproof.torture.processes.cluster import RealCluster, tail_of
 
@@ -126,7 +126,7 @@ async def expect_refusal(cluster: RealCluster, server: int, damaged: Path, offse
     log = tail_of(cluster.log_of(server))
     if not has_exited or damaged.name not in log:
         text = f"byte {offset} of {damaged} was damaged, and the server did not report it: {log}"
-        cluster.findings.append(Finding("damaged logs", text))
+        cluster.violations.append(TortureViolation("damaged logs", text))
     cluster.counts["damage refused"] += int(has_exited)
     await cluster.force_kill(server)
 

@@ -55,7 +55,7 @@ class GatewayResponse(msgspec.Struct):
     responses: tuple["GatewayResponse", ...] = ()
 
 
-class Gateway:
+class GatewayClient:
     """Sends requests to the servers on these local ports."""
 
     def __init__(self, ports: Sequence[int]) -> None:

@@ -18,13 +18,13 @@ from raftimpl.server.config.options import ServerOptions
 from raftimpl.server.process import Build, Server
 from raftimpl.store.errors import RequestError
 from raftimpl.store.requests import Range, Write
-from raftproof.torture.checks import Finding, poll_until_gone
+from raftproof.torture.checks import TortureViolation, poll_until_gone
 from raftproof.torture.nemesis import Fault, FaultKinds
 from raftproof.torture.simulated.disasters import Backup, ClusterImage, DisasterChecks, cluster_image
 from raftproof.torture.simulated.disk import MAX_SYNC_S, SimulatedDataDir
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.outcomes import AbandonedWrites, ProposalRecorder
-from raftproof.torture.simulated.server import NAMES, VirtualServer, founder_options
+from raftproof.torture.simulated.server import NAMES, VirtualServer, initial_member_options
 from raftproof.torture.simulated.watches import WatchClient
 from raftproof.torture.workload import HistoryRecorder
 
@@ -68,12 +68,12 @@ class VirtualCluster:
     names = NAMES
 
     def __init__(self, seed: str, servers: int, build: Build, history: HistoryRecorder, kinds: FaultKinds) -> None:
-        self.founders = servers
+        self.initial_size = servers
         self.history = history
         self.random = Random(f"{seed}/cluster")
         self.network = VirtualNetwork(Random(f"{seed}/network"), self.random.choice(DISTANCES_S))
         self.options = {name: self.random.random() < 0.5 for name in ("pre_vote", "strict_reconfig_check")}
-        self.findings: list[Finding] = []
+        self.violations: list[TortureViolation] = []
         self.counts: Counter[str] = Counter()
         self.backups: list[Backup] = []
         self.active: list[VirtualServer] = []
@@ -88,8 +88,8 @@ class VirtualCluster:
         self.appended_change = asyncio.Event()
         # A mutant may replace the transport too, so the simulated one is mixed into that of the build.
         transport = type("Transport", (SimulatedTransport, build.transport), {"appended_change": self.appended_change})
-        folder = type("Folder", (SimulatedDataDir, build.folder), {})
-        self.build = build._replace(transport=transport, folder=folder, listener=VirtualListener)
+        directory = type("Directory", (SimulatedDataDir, build.directory), {})
+        self.build = build._replace(transport=transport, directory=directory, listener=VirtualListener)
         self._all: list[VirtualServer] = []
         self._started: list[Server] = []
         self._lost_power: set[VirtualServer] = set()
@@ -103,7 +103,7 @@ class VirtualCluster:
     # Start and stop
 
     async def begin(self) -> None:
-        for options in founder_options(self.founders, **self.options):
+        for options in initial_member_options(self.initial_size, **self.options):
             self.start(self.install(options))
 
     def install(self, options: ServerOptions) -> VirtualServer:
@@ -140,14 +140,16 @@ class VirtualCluster:
         before = server.latest.backend.store.revision if server.latest else 0
         now = started.backend.store.revision
         if now < before and server not in self._lost_power:
-            self.findings.append(Finding("restarts", f"{server.name} had revision {before}, and restarts with {now}"))
+            self.violations.append(
+                TortureViolation("restarts", f"{server.name} had revision {before}, and restarts with {now}")
+            )
         self._lost_power.discard(server)
         self._started.append(started)
         self._watches[server] = WatchClient(started.backend)
         asyncio.create_task(self._watches[server].receive())  # noqa: RUF006  (its process keeps it)
 
     def _on_error(self, server: VirtualServer, error: BaseException) -> None:
-        """Retire or restart a server after an error that the faults explain. Any other error is a finding."""
+        """Retire or restart a server after an error that the faults explain. Any other error is a violation."""
         logger.error(str(error), server=server.name)
         is_full = isinstance(error, DiskError) and "free some space" in str(error)
         is_refused_first_start = isinstance(error, ConfigurationError) and server.latest is None
@@ -155,28 +157,30 @@ class VirtualCluster:
             self.retire(server)
         elif is_full or is_refused_first_start:
             self.counts["stopped by the disk" if is_full else "refused first starts"] += 1
-            server.host.true_loop.call_later(RESTART_DELAY_S, self.start, server)
+            server.clock.true_loop.call_later(RESTART_DELAY_S, self.start, server)
         else:
             self.switched_off.add(server)
-            self.findings.append(Finding("servers", f"server {server.name} stopped: {error!r}"))
+            self.violations.append(TortureViolation("servers", f"server {server.name} stopped: {error!r}"))
 
     async def end(self) -> list[Replica]:
         """Stop all servers, and judge the disasters. Return the replicas of the servers that were up."""
         for server in self._drivers():
-            self.findings += await poll_until_gone(
-                partial(self._watches[server].findings, server.name), self.recovery_timeout_s
+            self.violations += await poll_until_gone(
+                partial(self._watches[server].violations, server.name), self.recovery_timeout_s
             )
         await poll_until_gone(
             self.different_indexes, self.recovery_timeout_s
         )  # a new server may have been promoted just now
         replicas = [driver.replica for driver in self._drivers().values()]
         if len({b"".join(replica.to_snapshot()) for replica in replicas}) > 1:
-            self.findings.append(Finding("stores", "the snapshots of the state machines differ at the end"))
+            self.violations.append(TortureViolation("stores", "the snapshots of the state machines differ at the end"))
         unwanted = self.committed.removed - self.may_be_removed
         if unwanted:
-            self.findings.append(Finding("members", f"servers {sorted(unwanted)} were removed by refused requests"))
+            self.violations.append(
+                TortureViolation("members", f"servers {sorted(unwanted)} were removed by refused requests")
+            )
         self.counts["abandoned writes"] += len(self._abandoned.writes)
-        self.findings += islice(self._abandoned.findings(self._best_informed().backend.store), 1)
+        self.violations += islice(self._abandoned.violations(self._best_informed().backend.store), 1)
         last = self._take_image()
         self.switched_off.update(self._all)
         for server in self._all:
@@ -187,7 +191,7 @@ class VirtualCluster:
         images = [*disputed, *self._images, last]
         changes = sorted(self._stored_changes.values(), key=lambda change: not change.changes_voters)
         change_images = [change.image for change in changes[:MAX_CHANGES_JUDGED]]
-        self.findings += await disasters.findings(images, change_images, self.backups)
+        self.violations += await disasters.violations(images, change_images, self.backups)
         return replicas
 
     # State of the servers
@@ -252,7 +256,7 @@ class VirtualCluster:
 
     async def _waiting_learners(self) -> list[int]:
         """Return the members that were added as voters, and that the cluster has not promoted yet."""
-        members = self._best_informed().driver.roster.members.values()
+        members = self._best_informed().driver.membership_view.members.values()
         return [each.number for each in members if not each.is_learner and each.number in self.committed.learners]
 
     def traces(self) -> list[bytes]:
@@ -331,13 +335,15 @@ class VirtualCluster:
             await asyncio.wait(self._faults, timeout=OPERATORS_TIMEOUT_S)
         for task, fault in self._faults.items():
             if task.cancel():
-                self.findings.append(Finding("liveness", f"an operator does not succeed: {fault}"))
+                self.violations.append(TortureViolation("liveness", f"an operator does not succeed: {fault}"))
             else:
                 task.result()
         await asyncio.sleep(self.request_timeout_s)  # abandoned requests may still take effect
         learners = await poll_until_gone(self._waiting_learners, self.catch_up_timeout_s)
         if learners:
-            self.findings.append(Finding("members", f"servers {learners} were added as voters, but remain learners"))
+            self.violations.append(
+                TortureViolation("members", f"servers {learners} were added as voters, but remain learners")
+            )
         for server in list(self.active):
             if self._is_removed(server):
                 self.retire(server)  # it cannot know that if all servers that it knows are gone

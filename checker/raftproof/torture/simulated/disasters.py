@@ -27,10 +27,10 @@ from raftimpl.server.process import Build, Server
 from raftimpl.store.requests import Put
 from raftimpl.store.store import Store
 from raftproof.raft.process import has_majorities
-from raftproof.torture.checks import POLL_INTERVAL_S, Finding, missing_writes
+from raftproof.torture.checks import POLL_INTERVAL_S, TortureViolation, missing_writes
 from raftproof.torture.simulated.file_system import Inode, MemoryFileSystem
 from raftproof.torture.simulated.network import VirtualNetwork
-from raftproof.torture.simulated.server import NAMES, VirtualServer, founder_options, moved
+from raftproof.torture.simulated.server import NAMES, VirtualServer, initial_member_options, moved
 from raftproof.torture.workload import CompletedOperation, RefusedError, UnknownOutcomeError
 
 WRITE_TIMEOUT_S = 15.0
@@ -86,9 +86,9 @@ def cluster_image(
         if server := by_name.get(NAMES[member.number]):
             options = moved(server.options, member.peer_urls[0])
             images[member.number] = ServerImage(options, server.disk.root.after_power_loss(random))
-    configuration = informed.driver.roster.configuration
+    configuration = informed.driver.membership_view.configuration
     return ClusterImage(
-        time=next(iter(by_name.values())).host.true_loop.time(),
+        time=next(iter(by_name.values())).clock.true_loop.time(),
         applied_index=informed.driver.replica.applied_index,
         voters={each.number: images.get(each.number) for each in members if not each.is_learner},
         learners={each.number: images[each.number] for each in members if each.is_learner and each.number in images},
@@ -110,9 +110,9 @@ class DisasterChecks:
         self._build = build
         self._counts = counts
 
-    async def findings(
+    async def violations(
         self, images: Sequence[ClusterImage], changes: Sequence[ClusterImage], backups: Sequence[Backup]
-    ) -> list[Finding]:
+    ) -> list[TortureViolation]:
         """Check the images and the backups of a run.
 
         The last of the `images` is from after the recovery of the cluster. In the `changes`, only the leader has the
@@ -122,10 +122,10 @@ class DisasterChecks:
             "majorities": await self._any_majority(images),
             "lost leaders": await self._lost_leaders(changes),
             "lost majority": await self._survivor(images[-1]),
-            "empty folders": await self._wiped_majority(images[-1]),
+            "empty directories": await self._wiped_majority(images[-1]),
             "backups": await self._restore(backups),
         }
-        return [Finding(check, problem) for check, problem in problems.items() if problem]
+        return [TortureViolation(check, problem) for check, problem in problems.items() if problem]
 
     @asynccontextmanager
     async def _running(self, title: str, images: Iterable[ServerImage | None]) -> AsyncIterator[list[VirtualServer]]:
@@ -151,7 +151,7 @@ class DisasterChecks:
             for numbers in smallest_quorums(image):
                 title = f"servers {list(numbers)} of the voters {sorted(image.voters)}, alone at {image.time:.2f} s"
                 async with self._running(title, map(image.voters.get, numbers)) as servers:
-                    if problem := await self._goes_on(servers, image, "majorities"):
+                    if problem := await self._check_survivors(servers, image, "majorities"):
                         return f"{title}: {problem}"
         return ""
 
@@ -174,12 +174,12 @@ class DisasterChecks:
                 live = {number: each for number, each in zip(members, servers, strict=True) if each is not second}
                 if not any(live.keys() >= set(quorum) for quorum in smallest_quorums(image)):
                     continue
-                if problem := await self._goes_on(list(live.values()), image, "survivors of two leaders"):
+                if problem := await self._check_survivors(list(live.values()), image, "survivors of two leaders"):
                     failure = f", and then {second.name} for good" if second else ""
                     return f"{title}{failure}; servers {sorted(live)} are left: {problem}"
         return ""
 
-    async def _goes_on(self, servers: Sequence[VirtualServer], image: ClusterImage, counted_as: str) -> str:
+    async def _check_survivors(self, servers: Sequence[VirtualServer], image: ClusterImage, counted_as: str) -> str:
         if lacks_next_majority(servers, image.applied_index):
             self._counts[f"{counted_as} ended by a pending change"] += 1
             return ""
@@ -210,7 +210,7 @@ class DisasterChecks:
             return ""
         known_as = f"{survivor.options.name}={survivor.options.listen_peer_urls}"
         wiped = [
-            ServerImage(other.options, Inode(is_folder=True))
+            ServerImage(other.options, Inode(is_directory=True))
             for other in others
             if other and known_as in other.options.initial_cluster.split(",")
         ]
@@ -219,7 +219,7 @@ class DisasterChecks:
         async with self._running(title, [survivor, *wiped]) as servers:
             await asyncio.sleep(1)
             started = [server.name for server in servers[1:] if server.latest]
-            return f"{title}, and {', '.join(started)} start with empty folders" if started else ""
+            return f"{title}, and {', '.join(started)} start with empty directories" if started else ""
 
     async def _restore(self, backups: Sequence[Backup]) -> str:
         """Each backup has the writes before it, and so has a cluster that is restored from the last one."""
@@ -230,7 +230,7 @@ class DisasterChecks:
         if not backups:
             return ""
         images = []
-        for options in founder_options(self._random.randint(1, 3)):
+        for options in initial_member_options(self._random.randint(1, 3)):
             system = MemoryFileSystem()
             restore(io.BytesIO(backups[-1].content), options, system=system)
             images.append(ServerImage(options, system.root))
@@ -311,4 +311,4 @@ def lost_in_backup(backup: Backup) -> str:
 
 
 def first_lost(acknowledged: Sequence[CompletedOperation], store: Store) -> str:
-    return next((finding.text for finding in missing_writes(acknowledged, store)), "")
+    return next((violation.text for violation in missing_writes(acknowledged, store)), "")

@@ -26,7 +26,7 @@ MAX_SYNC_S = 0.005
 class VirtualDisk:
     """A file system that outlives processes."""
 
-    root: Inode = field(default_factory=lambda: Inode(is_folder=True))
+    root: Inode = field(default_factory=lambda: Inode(is_directory=True))
     max_sync_s: float = MAX_SYNC_S
     is_full: bool = False
     before_next_sync: Callable[[], object] | None = None

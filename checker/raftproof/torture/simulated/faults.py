@@ -220,23 +220,23 @@ async def missed_changes(cluster: VirtualCluster, fault: Fault) -> None:
 
 async def clock_rate(cluster: VirtualCluster, fault: Fault) -> None:
     """Let a clock run at half to double speed."""
-    host = cluster.active[fault.victim].host
-    host.set_rate(2 ** (2 * fault.amount - 1))
+    clock = cluster.active[fault.victim].clock
+    clock.set_rate(2 ** (2 * fault.amount - 1))
     await asyncio.sleep(fault.seconds)
-    host.set_rate(1.0)
+    clock.set_rate(1.0)
 
 
 async def clock_jump(cluster: VirtualCluster, fault: Fault) -> None:
     """Set a clock forward by up to three seconds."""
-    cluster.active[fault.victim].host.jump(3 * fault.amount)
+    cluster.active[fault.victim].clock.jump(3 * fault.amount)
 
 
 async def isolation_and_slow_clock(cluster: VirtualCluster, fault: Fault) -> None:
     """Isolate a server with a very slow clock: as leader, it notices late that it has lost leadership."""
-    host = cluster.active[fault.victim].host
-    host.set_rate(0.2)
+    clock = cluster.active[fault.victim].clock
+    clock.set_rate(0.2)
     await cut(cluster, fault)
-    host.set_rate(1.0)
+    clock.set_rate(1.0)
 
 
 FAULT_KINDS: FaultKinds = {
@@ -249,7 +249,7 @@ FAULT_KINDS: FaultKinds = {
     "one-way cut": FaultKind(2, cut),
     "cut": FaultKind(2, cut),
     "isolation": FaultKind(3, cut),
-    "deafness": FaultKind(1, cut),
+    "inbound partition": FaultKind(1, cut),
     "partition": FaultKind(2, cut),
     "crash": FaultKind(3, crash),
     "crash within a sync": FaultKind(4, crash_within_sync),

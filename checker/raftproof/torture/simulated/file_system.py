@@ -17,7 +17,7 @@ from raftimpl.node.storage.files import SystemCalls
 SECTOR_BYTES = 512
 
 InodeChange = Callable[["Inode", Random | None], None]
-"""A change of a file or folder. With a `Random`, only a random part of it is made."""
+"""A change of a file or directory. With a `Random`, only a random part of it is made."""
 
 
 class SimulatedCrash(BaseException):
@@ -25,10 +25,10 @@ class SimulatedCrash(BaseException):
 
 
 class Inode:
-    """A file or folder: its current state, its durable state, and the changes since the last sync."""
+    """A file or directory: its current state, its durable state, and the changes since the last sync."""
 
-    def __init__(self, is_folder: bool) -> None:
-        self.is_folder = is_folder
+    def __init__(self, is_directory: bool) -> None:
+        self.is_directory = is_directory
         self.content = bytearray()
         self.entries: dict[str, Inode] = {}
         self.durable_content = b""
@@ -55,7 +55,7 @@ class Inode:
         return copy
 
     def _durable_copy(self) -> "Inode":
-        copy = Inode(self.is_folder)
+        copy = Inode(self.is_directory)
         copy.content = bytearray(self.durable_content)
         copy.entries = dict(self.durable_entries)
         return copy
@@ -117,11 +117,11 @@ def truncated(size: int) -> InodeChange:
 def linked(name: str, inode: Inode | None, old: str = "") -> InodeChange:
     """Return the change that lets a name refer to a file, or removes it; `old` is removed too."""
 
-    def change(folder: Inode, _: Random | None) -> None:
-        folder.entries.pop(old, None)
-        folder.entries.pop(name, None)
+    def change(directory: Inode, _: Random | None) -> None:
+        directory.entries.pop(old, None)
+        directory.entries.pop(name, None)
         if inode is not None:
-            folder.entries[name] = inode
+            directory.entries[name] = inode
 
     return change
 
@@ -130,7 +130,7 @@ class MemoryFileSystem(SystemCalls):
     """The system calls of a server, on files in memory. Tests can make any single call crash or fail."""
 
     def __init__(self, root: Inode | None = None) -> None:
-        self.root = root or Inode(is_folder=True)
+        self.root = root or Inode(is_directory=True)
         self.calls = 0
         """The number of calls so far. The first call has the number 1."""
         self.names: list[str] = []
@@ -145,7 +145,7 @@ class MemoryFileSystem(SystemCalls):
         self._mutex = threading.RLock()
 
     def is_regular(self, descriptor: int) -> bool:
-        return not self._open[descriptor].is_folder
+        return not self._open[descriptor].is_directory
 
     def unlinked_size(self, descriptor: int) -> int:
         return len(self._open[descriptor].content)
@@ -170,7 +170,7 @@ class MemoryFileSystem(SystemCalls):
             yield
 
     def _sync(self, name: str, inode: Inode) -> None:
-        """Sync a file or folder. If that fails, unsynced changes of a file are dropped, as on Linux.
+        """Sync a file or directory. If that fails, unsynced changes of a file are dropped, as on Linux.
 
         (Names are in the journal, and a file system whose journal fails accepts no more writes.)
         """
@@ -178,14 +178,14 @@ class MemoryFileSystem(SystemCalls):
             with self._call(name):
                 inode.sync()
         except OSError:
-            if not inode.is_folder:
+            if not inode.is_directory:
                 inode.unsynced.clear()
             raise
 
     def _find(self, path: str) -> Inode:
         inode = self.root
         for part in filter(None, path.split("/")):
-            if not inode.is_folder:
+            if not inode.is_directory:
                 raise error(errno.ENOTDIR)
             if part not in inode.entries:
                 raise error(errno.ENOENT)
@@ -202,10 +202,10 @@ class MemoryFileSystem(SystemCalls):
     def open(self, path: str, flags: int, mode: int = 0o777) -> int:
         creates = bool(flags & os.O_CREAT)
         with self._call("create" if creates else "open"):
-            folder = self._parent_of(path)
+            directory = self._parent_of(path)
             name = PurePosixPath(path).name
-            if creates and name not in folder.entries:
-                self._change(folder, linked(name, Inode(is_folder=False)))
+            if creates and name not in directory.entries:
+                self._change(directory, linked(name, Inode(is_directory=False)))
             inode = self._find(path)
             if flags & os.O_TRUNC and inode.content:
                 self._change(inode, truncated(0))
@@ -242,8 +242,8 @@ class MemoryFileSystem(SystemCalls):
     def rename(self, old: str, new: str) -> None:  # type: ignore[override]
         with self._call("rename"):
             inode = self._find(old)
-            folder = self._parent_of(new)
-            self._change(folder, linked(PurePosixPath(new).name, inode, PurePosixPath(old).name))
+            directory = self._parent_of(new)
+            self._change(directory, linked(PurePosixPath(new).name, inode, PurePosixPath(old).name))
 
     def unlink(self, path: str) -> None:  # type: ignore[override]
         with self._call("unlink"):
@@ -252,8 +252,8 @@ class MemoryFileSystem(SystemCalls):
 
     def mkdir(self, path: str, mode: int = 0o777) -> None:  # type: ignore[override]
         with self._call("mkdir"):
-            folder = self._parent_of(path)
-            self._change(folder, linked(PurePosixPath(path).name, Inode(is_folder=True)))
+            directory = self._parent_of(path)
+            self._change(directory, linked(PurePosixPath(path).name, Inode(is_directory=True)))
 
     def listdir(self, path: str) -> list[str]:  # type: ignore[override]
         with self._call("listdir"):
@@ -262,7 +262,7 @@ class MemoryFileSystem(SystemCalls):
     def isdir(self, path: str) -> bool:  # type: ignore[override]
         with self._mutex:
             try:
-                return self._find(path).is_folder
+                return self._find(path).is_directory
             except OSError:
                 return False
 
@@ -285,9 +285,9 @@ class MemoryFileSystem(SystemCalls):
         inode.durable_content = content
 
     def remove(self, path: str) -> None:
-        folder = self._parent_of(path)
-        self._change(folder, linked(PurePosixPath(path).name, None))
-        folder.sync()
+        directory = self._parent_of(path)
+        self._change(directory, linked(PurePosixPath(path).name, None))
+        directory.sync()
 
     def listing(self, path: str) -> list[str]:
         return sorted(self._find(path).entries)

@@ -1,18 +1,19 @@
 """A server of another cluster at the address of one of ours, as after a cloud has given that address to another tenant.
 
-The other cluster is as similar as possible: it was founded with the same names, URLs and token, on its own network.
+The other cluster is as similar as possible: it was bootstrapped with the same names, URLs and token, on its own
+network.
 """
 
 import asyncio
 from contextlib import suppress
 
 from raftimpl.server.backend import NodeBackend
-from raftproof.torture.checks import POLL_INTERVAL_S, Finding
+from raftproof.torture.checks import POLL_INTERVAL_S, TortureViolation
 from raftproof.torture.nemesis import Fault
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.file_system import Inode
 from raftproof.torture.simulated.network import VirtualNetwork
-from raftproof.torture.simulated.server import VirtualServer, founder_options, options_for
+from raftproof.torture.simulated.server import VirtualServer, initial_member_options, options_for
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 
 ATTEMPTS = 100
@@ -22,15 +23,15 @@ ATTEMPTS = 100
 async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
     """Switch off a server, and run a foreign one in its place. No server of either cluster may stop."""
     server = cluster.active[fault.victim]
-    number = fault.victim % cluster.founders
+    number = fault.victim % cluster.initial_size
     disk = await foreign_disk(cluster, number)
     if server in cluster.switched_off or cluster.moving.locked():
         return
     cluster.switched_off.add(server)
     cluster.crash(server)
-    founders = founder_options(cluster.founders)
-    name = founders.pop(number).name
-    others = [f"{each.name}={each.listen_peer_urls}" for each in founders if each.listen_peer_urls != server.url]
+    initial_options = initial_member_options(cluster.initial_size)
+    name = initial_options.pop(number).name
+    others = [f"{each.name}={each.listen_peer_urls}" for each in initial_options if each.listen_peer_urls != server.url]
     options = options_for(name, server.url, others)
     foreign = VirtualServer(options, cluster.build, cluster.network, str(fault))
     foreign.name = f"x{number}"
@@ -39,7 +40,9 @@ async def foreign_server(cluster: VirtualCluster, fault: Fault) -> None:
     cluster.counts["foreign servers"] += 1
     await asyncio.sleep(1 + fault.seconds)  # others try to connect once a second
     if foreign.error:
-        cluster.findings.append(Finding("servers", f"the foreign server {foreign.name} stopped: {foreign.error!r}"))
+        cluster.violations.append(
+            TortureViolation("servers", f"the foreign server {foreign.name} stopped: {foreign.error!r}")
+        )
     foreign.kill()
     await asyncio.sleep(POLL_INTERVAL_S)  # for it to release the address
     if server in cluster.active:
@@ -53,12 +56,14 @@ async def foreign_disk(cluster: VirtualCluster, number: int) -> Inode:
     async def remove_another(backend: NodeBackend) -> None:
         await backend.confirm_read()
         for member in backend.members():
-            if member.number == (number + 1) % cluster.founders != number:
+            if member.number == (number + 1) % cluster.initial_size != number:
                 await backend.remove_member(member.id)
 
     network = VirtualNetwork(cluster.random)
     seed = str(cluster.random.random())
-    servers = [VirtualServer(options, cluster.build, network, seed) for options in founder_options(cluster.founders)]
+    servers = [
+        VirtualServer(options, cluster.build, network, seed) for options in initial_member_options(cluster.initial_size)
+    ]
     for position, server in enumerate(servers):
         server.name = f"x{position}"
         server.start()

@@ -13,9 +13,9 @@ from raftimpl.core.types import InstallSnapshot, Message
 from raftimpl.net.listener import Address, Listener
 from raftimpl.net.sockets import SimulatedNetwork
 from raftimpl.node.driver.driver import Driver
-from raftimpl.node.membership import Roster
+from raftimpl.node.membership import MembershipView
 from raftimpl.node.transport.tcp import TcpTransport
-from raftproof.torture.simulated.virtual_time import Host, ProcessLoop
+from raftproof.torture.simulated.virtual_time import HostClock, ProcessLoop
 
 JITTER_S = 0.002
 """The greatest random delay of data on a network without faults."""
@@ -64,8 +64,8 @@ class VirtualNetwork:
 class NetworkedProcess(ProcessLoop, SimulatedNetwork):
     """A process whose connections use a virtual network."""
 
-    def __init__(self, host: Host, host_name: str, network: VirtualNetwork) -> None:
-        super().__init__(host)
+    def __init__(self, clock: HostClock, host_name: str, network: VirtualNetwork) -> None:
+        super().__init__(clock)
         self.host_name = host_name
         self.network = network
         self.sockets: dict[VirtualSocket, None] = {}  # an ordered set, so that runs repeat
@@ -98,7 +98,7 @@ def running_process() -> NetworkedProcess:
     return cast("NetworkedProcess", asyncio.get_running_loop())
 
 
-class Segment(NamedTuple):
+class TcpSegment(NamedTuple):
     """Data on its way, and the true time at which it can arrive. Empty data is the end of the connection."""
 
     data: bytes
@@ -116,10 +116,10 @@ class VirtualSocket(asyncio.Transport):
         super().__init__({"socket": self})
         self.process = process
         process.sockets[self] = None
-        self._true_loop = process.host.true_loop
+        self._true_loop = process.clock.true_loop
         self._network = process.network
         self._protocol: asyncio.Protocol | None = None
-        self._sent: deque[Segment] = deque()
+        self._sent: deque[TcpSegment] = deque()
         self._sent_bytes = 0
         self._unread: deque[bytes] = deque()
 
@@ -152,7 +152,7 @@ class VirtualSocket(asyncio.Transport):
                 self.process.call_soon(self._protocol.connection_lost, None)
 
     def _send(self, data: bytes, later_s: float = 0.0) -> None:
-        self._sent.append(Segment(data, self._true_loop.time() + self._network.delay_s() + later_s))
+        self._sent.append(TcpSegment(data, self._true_loop.time() + self._network.delay_s() + later_s))
         self._sent_bytes += len(data)
         if len(self._sent) == 1:
             self._transmit()
@@ -229,8 +229,8 @@ class SimulatedTransport(TcpTransport):
     appended_change: asyncio.Event | None = None
     """Set when a leader has a change of members on its disk that it has not sent yet."""
 
-    def set_roster(self, roster: Roster) -> None:
-        super().set_roster(roster)
+    def set_membership_view(self, view: MembershipView) -> None:
+        super().set_membership_view(view)
         is_pending = max(self.driver.state.log.changes, default=0) > self.driver.replica.applied_index
         if self.appended_change and is_pending and self.driver.is_leader:
             self.appended_change.set()

@@ -13,7 +13,7 @@ from raftimpl.node.records import Member
 from raftimpl.server.backend import NodeBackend, with_etcd_errors
 from raftimpl.server.config.options import ServerOptions
 from raftimpl.store import errors
-from raftproof.torture.checks import Finding
+from raftproof.torture.checks import TortureViolation
 from raftproof.torture.nemesis import Fault
 from raftproof.torture.simulated.cluster import VirtualCluster
 from raftproof.torture.simulated.disasters import Backup, save_snapshot
@@ -80,8 +80,8 @@ async def list_members(cluster: VirtualCluster) -> tuple[Member, ...]:
 
 def require_voter(cluster: VirtualCluster, member: Member, observation: str) -> None:
     if member.number not in cluster.committed.all_voters | cluster.committed.removed:
-        cluster.findings.append(
-            Finding("members", f"server {member.number} {observation}, but no such change is committed")
+        cluster.violations.append(
+            TortureViolation("members", f"server {member.number} {observation}, but no such change is committed")
         )
 
 
@@ -90,7 +90,9 @@ async def add(cluster: VirtualCluster, url: str, as_learner: bool, instead_of: V
     await retry(cluster, f"member add {url}", lambda api: api.add_member((url,), as_learner), errors.peer_url_exists())
     added = [member for member in await list_members(cluster) if member.peer_urls == (url,)]
     if len(added) != 1:
-        cluster.findings.append(Finding("members", f"after its addition, {len(added)} members have the URL {url}"))
+        cluster.violations.append(
+            TortureViolation("members", f"after its addition, {len(added)} members have the URL {url}")
+        )
         return
     [member] = added
     cluster.counts["added servers"] += 1
@@ -144,7 +146,9 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
         else:
             cluster.may_be_removed.add(member.number)
         if member.number not in cluster.committed.removed:
-            cluster.findings.append(Finding("members", f"{server.name} was removed, but no such change is committed"))
+            cluster.violations.append(
+                TortureViolation("members", f"{server.name} was removed, but no such change is committed")
+            )
         cluster.counts["removed servers"] += 1
         return True
     return False
@@ -156,7 +160,7 @@ async def remove(cluster: VirtualCluster, server: VirtualServer, attempts: int) 
 def may_grow(cluster: VirtualCluster) -> bool:
     """The additions of other operators count, finished or not."""
     pending = cluster.counts["new machines"] + cluster.counts["replaced servers"] - cluster.counts["added servers"]
-    return cluster.servers + pending < cluster.founders + SPARES
+    return cluster.servers + pending < cluster.initial_size + SPARES
 
 
 def new_url(cluster: VirtualCluster) -> str:
@@ -171,7 +175,7 @@ async def addition(cluster: VirtualCluster, fault: Fault) -> None:
 
 async def removal(cluster: VirtualCluster, fault: Fault) -> None:
     """Remove a member, and let it run: it must stop by itself."""
-    if cluster.servers >= cluster.founders:
+    if cluster.servers >= cluster.initial_size:
         await remove(cluster, cluster.active[fault.victim], attempts=1 + int(3 * fault.amount))
 
 
@@ -180,7 +184,7 @@ async def migration(cluster: VirtualCluster, fault: Fault) -> None:
     old = cluster.active[fault.victim]
     await addition(cluster, fault)
     await asyncio.sleep(fault.seconds / 2)
-    if cluster.servers >= cluster.founders:
+    if cluster.servers >= cluster.initial_size:
         await remove(cluster, old, attempts=5)
 
 

@@ -9,7 +9,7 @@ from raftimpl.core.types import ClientRequest, Input, ServerState, Step
 from raftimpl.node.driver.recorder import Recorder
 from raftimpl.store.requests import Put, Txn, Write
 from raftimpl.store.store import Store
-from raftproof.torture.checks import Finding, changes_at
+from raftproof.torture.checks import TortureViolation, changes_at
 from raftproof.torture.simulated.server import NAMES
 
 CHECK = "abandoned writes"
@@ -46,7 +46,7 @@ class AbandonedWrites:
         for write in self.writes:
             write.is_sent_again |= write.encoded in content
 
-    def findings(self, store: Store) -> Iterator[Finding]:
+    def violations(self, store: Store) -> Iterator[TortureViolation]:
         """Yield the writes that were sent again, or applied too late; `store` is that at the end of the run."""
         revisions = range(2, store.revision + 1)
         written_at = {value: revision for revision in revisions for value in changes_at(store, revision).values()}
@@ -54,10 +54,10 @@ class AbandonedWrites:
             subject = f"the write of {', '.join(write.values)} at {write.server} had timed out or was cancelled"
             revision = max(written_at.get(value, 0) for value in write.values)
             if write.is_sent_again:
-                yield Finding(CHECK, f"{subject}, and was proposed after that")
+                yield TortureViolation(CHECK, f"{subject}, and was proposed after that")
             elif write.decided_at is not None and revision > write.decided_at:
                 read = f"a later read there returned revision {write.decided_at}"
-                yield Finding(CHECK, f"{subject}, and {read}, but it took effect at revision {revision}")
+                yield TortureViolation(CHECK, f"{subject}, and {read}, but it took effect at revision {revision}")
 
 
 class ProposalRecorder(Recorder):

@@ -25,7 +25,7 @@ from raftimpl.store import errors
 from raftimpl.store.errors import RequestError
 from raftproof.torture.simulated.disk import ProcessSystem, VirtualDisk
 from raftproof.torture.simulated.network import NetworkedProcess, VirtualNetwork
-from raftproof.torture.simulated.virtual_time import Host
+from raftproof.torture.simulated.virtual_time import HostClock
 from raftproof.torture.workload import RefusedError, UnknownOutcomeError
 
 T = TypeVar("T")
@@ -66,7 +66,7 @@ class VirtualHost:
     def __init__(self, name: str, host_name: str, network: VirtualNetwork, seed: str) -> None:
         self.name = name
         self.host_name = host_name
-        self.host = Host(asyncio.get_running_loop())
+        self.clock = HostClock(asyncio.get_running_loop())
         self.disk = VirtualDisk()
         self.process: NetworkedProcess | None = None
         self.is_serving = False
@@ -83,7 +83,7 @@ class VirtualHost:
         """Start a process, unless there is one."""
         if self.process is None:
             self.error = None
-            self.process = NetworkedProcess(self.host, self.host_name, self._network)
+            self.process = NetworkedProcess(self.clock, self.host_name, self._network)
             self.process.set_exception_handler(self._on_unhandled_error)
             self._stop_requested = asyncio.Event()
             self.process.create_task(self._run(self.process), context=Context())
@@ -187,7 +187,7 @@ def options_for(name: str, url: str, others: Iterable[str], **more: Any) -> Serv
     return ServerOptions(name=name, data_dir="/data", listen_peer_urls=url, initial_cluster=initial_cluster, **more)
 
 
-def founder_options(servers: int, **more: Any) -> list[ServerOptions]:
+def initial_member_options(servers: int, **more: Any) -> list[ServerOptions]:
     """Return the options of each server of a new cluster."""
     urls = {name: f"http://{name}:1" for name in NAMES[:servers]}
     options = []

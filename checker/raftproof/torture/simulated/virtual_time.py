@@ -51,8 +51,8 @@ def run(main: Coroutine[Any, Any, T]) -> T:
         return runner.run(main)
 
 
-class Host:
-    """A machine whose clock runs at `rate` times the real speed and can be set forward."""
+class HostClock:
+    """The clock of a machine. It runs at `rate` times the real speed and can be set forward."""
 
     def __init__(self, loop: asyncio.AbstractEventLoop) -> None:
         self.true_loop = loop
@@ -83,9 +83,9 @@ class ProcessLoop(asyncio.BaseEventLoop):
     host's clock, and belongs to the process.
     """
 
-    def __init__(self, host: Host) -> None:
+    def __init__(self, clock: HostClock) -> None:
         super().__init__()
-        self.host = host
+        self.clock = clock
         self.is_killed = False
         self._is_paused = False
         self._is_scheduled = False
@@ -125,7 +125,7 @@ class ProcessLoop(asyncio.BaseEventLoop):
     # The methods of an event loop
 
     def time(self) -> float:
-        return self.host.time()
+        return self.clock.time()
 
     def create_task(self, coro: Any, **options: Any) -> asyncio.Task[Any]:
         task = super().create_task(coro, **options)
@@ -142,7 +142,7 @@ class ProcessLoop(asyncio.BaseEventLoop):
 
     def call_at(self, when: float, callback: Any, *args: Any, context: Context | None = None) -> asyncio.TimerHandle:  # type: ignore[override]
         handle = asyncio.TimerHandle(when, callback, args, self, context)
-        self.host.true_loop.call_later((when - self.time()) / self.host.rate, self._add, handle)
+        self.clock.true_loop.call_later((when - self.time()) / self.clock.rate, self._add, handle)
         return handle
 
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> asyncio.Future[Any]:  # type: ignore[override]
@@ -159,7 +159,7 @@ class ProcessLoop(asyncio.BaseEventLoop):
     def _schedule(self) -> None:
         if not self._is_scheduled:
             self._is_scheduled = True
-            self.host.true_loop.call_soon(self._run_callbacks)
+            self.clock.true_loop.call_soon(self._run_callbacks)
 
     def _run_callbacks(self) -> None:
         asyncio._set_running_loop(self)
@@ -170,4 +170,4 @@ class ProcessLoop(asyncio.BaseEventLoop):
                     handle._run()
         finally:
             self._is_scheduled = False
-            asyncio._set_running_loop(self.host.true_loop)
+            asyncio._set_running_loop(self.clock.true_loop)

@@ -12,7 +12,7 @@ from raftimpl.etcd.watch.range_tree import FROM_KEY
 from raftimpl.etcd.watch.service import Watch
 from raftimpl.server.backend import NodeBackend
 from raftimpl.store.store import Store
-from raftproof.torture.checks import Finding
+from raftproof.torture.checks import TortureViolation
 
 FIRST_REVISION = 1
 """Watches start at the first revision, which still exists: clients of torture compact nothing."""
@@ -43,7 +43,7 @@ class WatchClient:
             await responses.aclose()
             await hub.stop()
 
-    async def findings(self, name: str) -> Sequence[Finding]:
+    async def violations(self, name: str) -> Sequence[TortureViolation]:
         return watch_differences(name, self.received, store_changes(self._backend.store))
 
 
@@ -67,9 +67,15 @@ def store_changes(store: Store) -> list[KeyChange]:
     return changes
 
 
-def watch_differences(name: str, received: Sequence[KeyChange], stored: Sequence[KeyChange]) -> Sequence[Finding]:
+def watch_differences(
+    name: str, received: Sequence[KeyChange], stored: Sequence[KeyChange]
+) -> Sequence[TortureViolation]:
     """Return the first difference between the received changes and the store's."""
     for number, (got, expected) in enumerate(zip_longest(received, stored), 1):
         if got != expected:
-            return [Finding("watches", f"event {number} of a watch of {name} is {got}; in the store it is {expected}")]
+            return [
+                TortureViolation(
+                    "watches", f"event {number} of a watch of {name} is {got}; in the store it is {expected}"
+                )
+            ]
     return []

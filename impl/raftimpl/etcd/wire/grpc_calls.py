@@ -105,7 +105,7 @@ class GrpcCall(StreamHandler):
         self._leadership = leadership
         self._reader = MessageReader(method)
         self._needs_leader = headers.get(b"hasleader") == b"true"
-        self._is_over = False
+        self._has_ended = False
         self._deadline: asyncio.TimerHandle | None = None
         timeout = headers.get(b"grpc-timeout")
         if timeout is not None:
@@ -117,7 +117,7 @@ class GrpcCall(StreamHandler):
         method.started += 1
 
     def receive(self, data: bytes) -> None:
-        if self._is_over:
+        if self._has_ended:
             return
         try:
             self._reader.feed(data)
@@ -168,9 +168,9 @@ class GrpcCall(StreamHandler):
 
     def _ends_with(self, code: int) -> bool:
         """Count the call with its status code. Return False if it had ended already."""
-        if self._is_over:
+        if self._has_ended:
             return False
-        self._is_over = True
+        self._has_ended = True
         self._method.ended[code] += 1
         if self._deadline is not None:
             self._deadline.cancel()

@@ -39,7 +39,7 @@ from raftimpl.node.errors import (
 )
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import CommandEncoder
-from raftimpl.node.membership import Proposal, Roster, is_current, outruns_joiner, roster_of
+from raftimpl.node.membership import MembershipView, Proposal, is_current, membership_view_of, outruns_joiner
 from raftimpl.node.records import (
     ClusterId,
     Member,
@@ -60,7 +60,7 @@ MIN_WAIT_S = 0.0001
 
 REMOVED = (
     "this server was removed from the cluster, by a change of the members or by a forced new cluster at another server."
-    " To let it join again, add it as a new member, with a new data folder"
+    " To let it join again, add it as a new member, with a new data directory"
 )
 
 WRONG_LOOP_ADVICE = "in another thread, use asyncio.run_coroutine_threadsafe; a forked process cannot use the node"
@@ -69,7 +69,7 @@ WRONG_LOOP_ADVICE = "in another thread, use asyncio.run_coroutine_threadsafe; a 
 class Driver:
     """Runs the core of one server. `run` serves until `stop`; the other coroutines are for its clients.
 
-    `members` are the known ones when the data folder was created.
+    `members` are the known ones when the data directory was created.
     """
 
     require = staticmethod(require_invariants)
@@ -130,10 +130,12 @@ class Driver:
         self._repeats_batches = False
         self._batch_timer: asyncio.TimerHandle | None = None
         self._applying = WorkQueue(loop, timing, self.fail)
-        self._tidying = WorkQueue(loop, timing, self.fail)
+        self._collecting_garbage = WorkQueue(loop, timing, self.fail)
         self._first_members = tuple(members)
         configuration = self.state.log.configuration_at(self.state.commit_index) or raft.first_configuration
-        self.roster: Roster = roster_of(server, self._first_members, configuration, self.replica, self.state.log)
+        self.membership_view: MembershipView = membership_view_of(
+            server, self._first_members, configuration, self.replica, self.state.log
+        )
         self._member_changes: dict[core.ClientRequest, asyncio.Future[bool]] = {}
         self._sampled_at = loop.time()
         self._sampled_state = self.state
@@ -187,7 +189,7 @@ class Driver:
             self._resume_writes()
 
     async def change_members(self, proposal: Proposal | core.JointChange) -> bool:
-        """Propose a change that was decided on the current `roster`; return True when it is committed.
+        """Propose a change that was decided on the current `membership_view`; return True when it is committed.
 
         Return False if another change is committed first: this one then never takes effect. Raises
         OutcomeUnknownError. The caller limits the time.
@@ -201,7 +203,9 @@ class Driver:
                 await asyncio.wait([outcome], timeout=self.timing.election_timeout)
         finally:
             del self._member_changes[request]
-        if request.change in [core.Change(each, core.Membership.REMOVED) for each in self.roster.configuration.removed]:
+        if request.change in [
+            core.Change(each, core.Membership.REMOVED) for each in self.membership_view.configuration.removed
+        ]:
             return True  # a follower never gets the entry that removes it: see `on_removed`
         if outcome.cancelled() or not outcome.done():
             raise OutcomeUnknownError(Reason.STOPPED if self.is_stopping else Reason.TIMED_OUT)
@@ -273,16 +277,16 @@ class Driver:
         """
         reason = next(iter(by.values()))
         if not self.state.log.last_index:
-            self.fail(DiskError(f"the data folder of this server is empty: {reason}"))
+            self.fail(DiskError(f"the data directory of this server is empty: {reason}"))
         elif not self.raft.is_quorum(self.state, self.raft.configuration(self.state).voters - by.keys()):
             self.fail(DiskError(f"no quorum accepts this server: {reason}"))
 
     def on_removed(self) -> None:
         """Stop, because another server has applied the removal of this one. Leaders send no entries to such servers."""
-        known = self.roster.configuration
+        known = self.membership_view.configuration
         me = {self.state.id}
         self._applying.stop()
-        self._update_roster(core.Configuration(known.voters - me, known.learners - me, known.removed | me))
+        self._update_membership_view(core.Configuration(known.voters - me, known.learners - me, known.removed | me))
 
     def fail(self, error: Exception) -> None:
         self._failure = self._failure or error
@@ -302,7 +306,7 @@ class Driver:
         if self._recorder:
             self._clock = self._recorder.started(self.state, self.disk.records)
         self.transport.start(self)
-        self._update_roster(self.roster.configuration)
+        self._update_membership_view(self.membership_view.configuration)
         self._timers.start()
         try:
             while not self.is_stopping:
@@ -319,7 +323,7 @@ class Driver:
             self.stop()
             self._timers.stop()
             self._applying.stop()
-            self._tidying.stop()
+            self._collecting_garbage.stop()
             self._abandon_member_changes()
             self.disk.stop_waiting()
             await self._snapshotter.finish()
@@ -344,7 +348,7 @@ class Driver:
             await self.disk.sync()
             self.on_sync(self._loop.time() - began)
         if (before.log.changes, before.log.snapshot) != (self.state.log.changes, self.state.log.snapshot):
-            self._update_roster(self.roster.configuration)
+            self._update_membership_view(self.membership_view.configuration)
         if self.state.commit_index != before.commit_index:
             await self._record_commit()  # before any client sees these entries
         self._execute_outputs()
@@ -381,7 +385,7 @@ class Driver:
         for _ in range(min(len(self._inbox), self.limits.inputs)):
             input, clock = self._inbox.popleft()
             if isinstance(input, core.HeartbeatTimeout):
-                input = core.HeartbeatTimeout(self.transport.snapshots_under_way())
+                input = core.HeartbeatTimeout(self.transport.snapshots_in_flight())
             is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
             if not (is_write and self._holds_writes):
                 self._step(input, clock)
@@ -516,9 +520,9 @@ class Driver:
         self._wakeup.set()  # to propose the next batch, and send the next ReadIndex request
         if self.replica.applied_index != applied:
             self._notify()
-        tidying = self.replica.stepped.tidy_in_steps()
-        if tidying:
-            self._tidying.run(tidying)
+        collection = self.replica.stepped.tidy_in_steps()
+        if collection:
+            self._collecting_garbage.run(collection)
 
     def _answer_reads(self, request_id: int) -> Steps[None]:
         self._writes.when_outcomes_are_final(partial(self._reads.on_confirmed, request_id))
@@ -530,7 +534,7 @@ class Driver:
         self.replica = replica
         self._snapshotter.on_restored(snapshot)
         self._writes.on_restored(replica.sessions.get(self.state.id, NO_BATCH))
-        self._update_roster(snapshot.configuration or self.raft.first_configuration)
+        self._update_membership_view(snapshot.configuration or self.raft.first_configuration)
         yield
 
     def _apply(self, output: core.Apply) -> Steps[None]:
@@ -550,15 +554,17 @@ class Driver:
         for proposed, outcome in self._member_changes.items():
             if not outcome.done():
                 outcome.set_result(proposed.command == command)
-        self._update_roster(configuration)
+        self._update_membership_view(configuration)
 
     def _abandon_member_changes(self) -> None:
         for outcome in self._member_changes.values():
             outcome.cancel()
 
-    def _update_roster(self, configuration: core.Configuration) -> None:
-        self.roster = roster_of(self.state.id, self._first_members, configuration, self.replica, self.state.log)
-        self.transport.set_roster(self.roster)
+    def _update_membership_view(self, configuration: core.Configuration) -> None:
+        self.membership_view = membership_view_of(
+            self.state.id, self._first_members, configuration, self.replica, self.state.log
+        )
+        self.transport.set_membership_view(self.membership_view)
         if self.state.id in configuration.removed:
             self.fail(RemovedError(REMOVED))
 
@@ -579,7 +585,7 @@ class Driver:
         if is_late and not self.is_leader:
             self._repeats_batches = True
         if self._loop.time() - self._sampled_at >= self.timing.election_timeout:
-            self._outruns_joiner = outruns_joiner(self.roster, self._sampled_state, self.state)
+            self._outruns_joiner = outruns_joiner(self.membership_view, self._sampled_state, self.state)
             self._sampled_state = self.state
             self._sampled_at = self._loop.time()
         self._resume_writes()

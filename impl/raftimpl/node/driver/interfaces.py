@@ -1,11 +1,11 @@
-"""The interfaces between a driver and its disk and network. Servers use a folder and TCP; tests use memory."""
+"""The interfaces between a driver and its disk and network. Servers use a directory and TCP; tests use memory."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Protocol
 
 from raftimpl.core.types import DurableState, Message, Persist
 from raftimpl.node.limits import Timing
-from raftimpl.node.membership import Roster
+from raftimpl.node.membership import MembershipView
 from raftimpl.node.replica import NewMachine, Replica
 
 
@@ -101,7 +101,7 @@ class Transport(Protocol):
     def send(self, to: int, message: Message, clock: int) -> None:
         """Send a message, or drop it; returns at once. The snapshot of an InstallSnapshot message is sent first."""
 
-    def snapshots_under_way(self) -> tuple[int, ...]:
+    def snapshots_in_flight(self) -> tuple[int, ...]:
         """Return the servers to which a snapshot is being sent."""
 
     def is_connected(self, peer: int) -> bool:
@@ -117,8 +117,8 @@ class Transport(Protocol):
     def start(self, driver: Receiver) -> None:
         """Start to pass received messages to the driver."""
 
-    def set_roster(self, roster: Roster) -> None:
-        """Connect to the contacts in a roster, and end the connections of removed servers."""
+    def set_membership_view(self, view: MembershipView) -> None:
+        """Connect to the contacts in a membership view, and end the connections of removed servers."""
 
     def refuse(self, sender: int, reason: str) -> None:
         """Log that a server has sent an invalid message, and end its connection for messages."""

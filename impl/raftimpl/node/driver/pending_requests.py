@@ -195,8 +195,8 @@ class PendingWrites:
         while self._queued and self._queued[0].deadline <= self._loop.time():
             refuse([self._pop().future], Reason.TIMED_OUT)
 
-    def refuse_all(self, why: str) -> None:
-        refuse((write.future for write in (*self._queued, *self._proposed_writes())), Reason.STOPPED, why)
+    def refuse_all(self, detail: str) -> None:
+        refuse((write.future for write in (*self._queued, *self._proposed_writes())), Reason.STOPPED, detail)
         self._queued.clear()
         self._queued_bytes = 0
 
@@ -286,8 +286,8 @@ class PendingReads:
         refuse((read.future for read in self._waiting if read.deadline <= now), Reason.TIMED_OUT)
         self._waiting = [read for read in self._waiting if not read.future.done()]
 
-    def refuse_all(self, why: str) -> None:
-        refuse((read.future for read in self._waiting), Reason.STOPPED, why)
+    def refuse_all(self, detail: str) -> None:
+        refuse((read.future for read in self._waiting), Reason.STOPPED, detail)
         self._waiting.clear()
 
 

@@ -1,1 +1,1 @@
-"""The data folder: write-ahead log and snapshots."""
+"""The data directory: write-ahead log and snapshots."""

@@ -42,10 +42,10 @@ class CommitFile:
         self._file: File | None = None
         self.is_dirty = False
         self.recovered = read_index(files, path)
-        """The index when the file was opened; None in the folder of an earlier version."""
+        """The index when the file was opened; None in the directory of an earlier version."""
         if (self.recovered or 0) > last_index:
-            finding = f"{path} has index {self.recovered}, but the log ends at {last_index}: it is an old copy"
-            raise DamageError(finding, LOST_STATE_ADVICE)
+            description = f"{path} has index {self.recovered}, but the log ends at {last_index}: it is an old copy"
+            raise DamageError(description, LOST_STATE_ADVICE)
 
     def open(self) -> None:
         """Open the file now, if it exists: later, there may be no free descriptor."""

@@ -1,19 +1,19 @@
-"""The data folder of a server.
+"""The data directory of a server.
 
-    lock           locked by the process that uses the folder
-    identity       the cluster and server to which the folder belongs
+    lock           locked by the process that uses the directory
+    identity       the cluster and server to which the directory belongs
     epochs         how often it was opened, and its latest epochs
     peers          the latest epochs of the other servers
     wal/           the write-ahead log, in segments
     synced         the position up to which the log is durable
     committed      the index up to which the log is known to be committed
     snapshots/     snapshots of the state machine
-    salvaged       only in a copy of a damaged folder, until it has begun a new cluster
+    salvaged       only in a copy of a damaged directory, until it has begun a new cluster
 
-`identity` is written last; a folder without it was never fully created.
+`identity` is written last; a directory without it was never fully created.
 
-Epochs detect a server that has lost votes or entries. A new data folder, or an old copy, lacks votes and entries that
-other servers rely on; acknowledged writes could be lost. So each opening of a folder adds a random epoch to
+Epochs detect a server that has lost votes or entries. A new data directory, or an old copy, lacks votes and entries
+that other servers rely on; acknowledged writes could be lost. So each opening of a directory adds a random epoch to
 it, and the other servers remember the latest one. If a server connects without the epoch that they remember, they
 refuse it.
 """
@@ -59,24 +59,26 @@ SALVAGED = "salvaged"
 NAMES = (LOCK, IDENTITY, EPOCHS, PEERS, WAL, SYNCED, COMMITTED, SNAPSHOTS, SALVAGED)
 
 LOST_AND_FOUND = "lost+found"
-"""A new file system has this folder in its root, which operators use as the data folder."""
+"""A new file system has this directory in its root, which operators use as the data directory."""
 
 EARLIER_EPOCHS = "openings"
-"""The name of the file `epochs` in folders of earlier versions."""
+"""The name of the file `epochs` in directories of earlier versions."""
 
 # The last index and term in the snapshot with which a restored cluster begins.
 RESTORED_INDEX = 1
 RESTORED_TERM = 1
 
 MAX_EPOCHS = 4_096
-"""Epochs that a folder keeps. A server that restarts more often while another one is down will be refused by it."""
+"""Epochs that a directory keeps. A server that restarts more often while another one is down will be refused by it."""
 
 
-class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers": "members"}):
-    """The members of a cluster when this server's data folder was created, and this server's number.
+class Members(
+    Value, frozen=True, forbid_unknown_fields=False, rename={"servers": "members", "initial_size": "founders"}
+):
+    """The members of a cluster when this server's data directory was created, and this server's number.
 
-    The cluster began with the servers 0 to `founders` - 1. `generation` counts its recoveries by --force-new-cluster,
-    which remove all other members, also those that the survivor has never heard of.
+    The cluster began with the servers 0 to `initial_size` - 1. `generation` counts its recoveries by
+    --force-new-cluster, which remove all other members, also those that the survivor has never heard of.
 
     `cluster_id` derives from the options, so other clusters may have it, too. The `unique_id` is random, and is in the
     log. It is here only for a server that has joined, which needs it before it has the log.
@@ -84,7 +86,7 @@ class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers"
 
     cluster_id: int
     number: int
-    founders: int
+    initial_size: int
     servers: tuple[Member, ...]
     generation: int = 0
     unique_id: int | None = None
@@ -101,23 +103,23 @@ class Members(Value, frozen=True, forbid_unknown_fields=False, rename={"servers"
         return wal.Identity(self.cluster_id, self.me.id)
 
 
-class Owner(Value, frozen=True, omit_defaults=True):
+class Owner(Value, frozen=True, omit_defaults=True, rename={"initial_size": "founders"}):
     """The content of the file `identity`: the format version, the ids in hexadecimal, and the rest of `Members`.
 
-    Folders of earlier versions have no members.
+    Directories of earlier versions have no members.
     """
 
     format: int
     cluster: str
     member: str
-    founders: int = 0
+    initial_size: int = 0
     members: tuple[Member, ...] = ()
     generation: int = 0
     unique_id: int | None = None
 
 
 class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "marks"}):
-    """The content of the file `epochs`: how often the folder was opened, and its latest epochs, oldest first.
+    """The content of the file `epochs`: how often the directory was opened, and its latest epochs, oldest first.
 
     `records` is the number of log records at the last opening: later, there can only be more. An epoch that no other
     server has seen is not kept, because a server that fails to start may be restarted very often.
@@ -135,14 +137,14 @@ class Epochs(Value, frozen=True, rename={"is_published": "is_shown", "epochs": "
 
 
 class DataDir:
-    """A `Disk` (see `raftimpl.node.driver.interfaces`) in a data folder. All methods but `append` may take long.
+    """A `Disk` (see `raftimpl.node.driver.interfaces`) in a data directory. All methods but `append` may take long.
 
     Syncs, own snapshots and received ones have separate threads, so that none waits for another. After any error, all
     further calls raise DiskError: the server must stop, and may be started again.
     """
 
     def __init__(self, files: Files, path: Path, lock: File, identity: wal.Identity) -> None:
-        """Open an existing, locked folder. All files are read and checked before anything is repaired."""
+        """Open an existing, locked directory. All files are read and checked before anything is repaired."""
         self.path = path
         self._files = WaitingFiles(files.system)
         self._lock = lock
@@ -156,8 +158,8 @@ class DataDir:
         self._snapshots = Snapshots(self._files, path / SNAPSHOTS)
         if self._log.records < epochs.records:
             raise DamageError(
-                f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the folder was last"
-                f" opened: it is an old copy",
+                f"{path / WAL} ends with record {self._log.records}, but had {epochs.records} when the directory was"
+                " last opened: it is an old copy",
                 wal.LOST_STATE_ADVICE,
             )
         self._epochs = epochs.opened_again(self._log.records, files.system.random.getrandbits(63))
@@ -188,10 +190,10 @@ class DataDir:
 
     @classmethod
     def create_or_open(cls, path: Path, members: Members, system: SystemCalls = SYSTEM_CALLS) -> "DataDir":
-        """Open a server's data folder, or create it. A new folder records the `members`.
+        """Open a server's data directory, or create it. A new directory records the `members`.
 
-        Raises DiskError if the folder is in use, belongs to another server, or has lost fsynced data, and for any error
-        of the operating system.
+        Raises DiskError if the directory is in use, belongs to another server, or has lost fsynced data, and for any
+        error of the operating system.
         """
         files = Files(system)
         path = path.absolute()
@@ -199,7 +201,7 @@ class DataDir:
         try:
             if IDENTITY not in files.names(path):
                 require_no_data(files, path)
-                create_folder(files, path, members)
+                create_directory(files, path, members)
             return cls(files, path, lock, members.identity)
         except BaseException as error:
             lock.close()
@@ -210,7 +212,7 @@ class DataDir:
             raise
 
     async def publish_epochs(self) -> tuple[int, ...]:
-        """Return the epochs of this folder, the latest last, for other servers. Raises DiskError.
+        """Return the epochs of this directory, the latest last, for other servers. Raises DiskError.
 
         The latest epoch is made durable first, because other servers may remember it.
         """
@@ -235,7 +237,7 @@ class DataDir:
         return self._peer_epochs.get(server)
 
     async def accept_peer(self, server: int, epochs: Sequence[int]) -> bool:
-        """Return whether the server's data folder has the epoch seen last; if so, remember its latest one.
+        """Return whether the server's data directory has the epoch seen last; if so, remember its latest one.
 
         Raises DiskError.
         """
@@ -286,10 +288,10 @@ class DataDir:
         self._files.replace_json(self.path / PEERS, self._peer_epochs)
 
     def end_salvage(self) -> None:
-        """Let a salvaged folder start as an ordinary member. Its new cluster must be durable."""
+        """Let a salvaged directory start as an ordinary member. Its new cluster must be durable."""
         if self.is_salvaged:
             self._files.remove(self.path / SALVAGED)
-            self._files.sync_folder(self.path)
+            self._files.sync_directory(self.path)
 
     async def record_members(self, members: Members) -> None:
         """Record new addresses in the identity. Raises DiskError."""
@@ -336,7 +338,7 @@ class DataDir:
         self._files.stop_waiting()
 
     def close(self) -> None:
-        """Finish the running work, then close and unlock the folder. Records that were not synced are lost."""
+        """Finish the running work, then close and unlock the directory. Records that were not synced are lost."""
         if not isinstance(self._failure, ClosedError):
             self._failure = ClosedError(f"{self.path} was closed")
             self.stop_waiting()
@@ -372,20 +374,20 @@ class DataDir:
 
 
 class ClosedError(DiskError):
-    """The folder was closed."""
+    """The directory was closed."""
 
 
 def acquire_lock(files: Files, path: Path) -> File:
-    """Lock a data folder, or a new one; return the lock file, which contains the process id.
+    """Lock a data directory, or a new one; return the lock file, which contains the process id.
 
-    Raises DiskError if another process has locked the folder, or if it is not a data folder.
+    Raises DiskError if another process has locked the directory, or if it is not a data directory.
     """
-    files.make_folder(path)
+    files.make_directory(path)
     names = files.names(path)
     others = [name for name in names if name.removesuffix(TEMPORARY_SUFFIX) not in (*NAMES, LOST_AND_FOUND)]
     if IDENTITY not in names and others:
         raise DiskError(
-            f"{path} is not a data folder, because it contains {others[0]!r}: expected an empty or a new folder"
+            f"{path} is not a data directory, because it contains {others[0]!r}: expected an empty or a new directory"
         )
     lock = files.open(path / LOCK, os.O_RDWR | os.O_CREAT)
     try:
@@ -399,18 +401,20 @@ def acquire_lock(files: Files, path: Path) -> File:
 
 
 def take_lock(lock: File) -> None:
-    """Lock the file `lock` of a data folder. Raises DiskError if the folder is in use."""
+    """Lock the file `lock` of a data directory. Raises DiskError if the directory is in use."""
     if not lock.lock():
         pid = next(lock.chunks(), b"").strip().decode("ascii", "replace")
         holder = f"process {pid}" if pid.isdecimal() else "another process"
-        raise DiskError(f"{lock.path.parent} is in use by {holder}: stop that server first, or use another data folder")
+        raise DiskError(
+            f"{lock.path.parent} is in use by {holder}: stop that server first, or use another data directory"
+        )
 
 
 @contextmanager
-def empty_folder(files: Files, path: Path) -> Iterator[None]:
-    """Lock a folder, and prepare it for its first data. Raises DiskError if it already contains some."""
-    occupied = DiskError(f"{path} already contains the data of a server: expected an empty or a new folder")
-    if not is_new_folder(path, files.system):  # before the lock, which would change the folder
+def empty_directory(files: Files, path: Path) -> Iterator[None]:
+    """Lock a directory, and prepare it for its first data. Raises DiskError if it already contains some."""
+    occupied = DiskError(f"{path} already contains the data of a server: expected an empty or a new directory")
+    if not is_new_directory(path, files.system):  # before the lock, which would change the directory
         raise occupied
     with acquire_lock(files, path):
         if IDENTITY in files.names(path):
@@ -419,30 +423,30 @@ def empty_folder(files: Files, path: Path) -> Iterator[None]:
         yield
 
 
-def restore_folder(
+def restore_directory(
     path: Path, chunks: Iterator[bytes], members_of: Callable[[str], Members], system: SystemCalls = SYSTEM_CALLS
 ) -> Members:
-    """Create the data folder of a server in a new cluster that begins with a snapshot; return the members.
+    """Create the data directory of a server in a new cluster that begins with a snapshot; return the members.
 
     The snapshot must contain the state after entry RESTORED_INDEX. `members_of` gets its SHA-256 in hexadecimal.
-    Raises DiskError if the folder already contains data.
+    Raises DiskError if the directory already contains data.
     """
     files = Files(system)
     path = path.absolute()
-    with empty_folder(files, path):
+    with empty_directory(files, path):
         name = Snapshots(files, path / SNAPSHOTS).save(RESTORED_INDEX, chunks)
         checksum = name.decode().partition("-")[2]
         members = members_of(checksum)
         snapshot = Snapshot(RESTORED_INDEX, RESTORED_TERM, name)
         hard = wal.HardState(RESTORED_TERM, None, snapshot, RESTORED_INDEX)
-        create_folder(files, path, members, hard)
+        create_directory(files, path, members, hard)
         return members
 
 
 def require_no_data(files: Files, path: Path) -> None:
-    """Prepare a folder without identity for its first data. Raises DiskError if it contains data."""
-    files.make_folder(path / WAL)
-    files.make_folder(path / SNAPSHOTS)
+    """Prepare a directory without identity for its first data. Raises DiskError if it contains data."""
+    files.make_directory(path / WAL)
+    files.make_directory(path / SNAPSHOTS)
     segments = files.names(path / WAL)
     first = "0001.wal"
     has_data = files.names(path / SNAPSHOTS) or not {first, first + TEMPORARY_SUFFIX}.issuperset(segments)
@@ -452,21 +456,21 @@ def require_no_data(files: Files, path: Path) -> None:
         has_data = bool(header.fault) or header.end < len(data)
     if has_data:
         raise DamageError(
-            f"{path / IDENTITY} is missing, but the folder contains data: restore the file; do not start the server"
+            f"{path / IDENTITY} is missing, but the directory contains data: restore the file; do not start the server"
             " without it",
-            "If a salvage or `raftproof snapshot restore` was interrupted, remove the folder and repeat the command",
+            "If a salvage or `raftproof snapshot restore` was interrupted, remove the directory and repeat the command",
         )
     files.sync_parents(path / WAL)
 
 
-def create_folder(files: Files, path: Path, members: Members, hard: wal.HardState = wal.EMPTY_STATE) -> None:
-    """Create the files of a data folder, the identity last. `hard` is the state with which the log begins."""
+def create_directory(files: Files, path: Path, members: Members, hard: wal.HardState = wal.EMPTY_STATE) -> None:
+    """Create the files of a data directory, the identity last. `hard` is the state with which the log begins."""
     create_files(files, path, members, hard)
     write_identity(files, path, members)
 
 
 def create_files(files: Files, path: Path, members: Members, hard: wal.HardState) -> None:
-    """Create all files of a data folder but the identity."""
+    """Create all files of a data directory but the identity."""
     wal.create_log(files, path / WAL, path / SYNCED, members.identity, hard)
     files.replace_json(path / EPOCHS, Epochs())
     files.replace_json(path / PEERS, {})
@@ -478,7 +482,7 @@ def write_identity(files: Files, path: Path, members: Members) -> None:
         wal.FORMAT,
         f"{members.cluster_id:x}",
         f"{members.me.id:x}",
-        members.founders,
+        members.initial_size,
         members.servers,
         members.generation,
         members.unique_id,
@@ -486,13 +490,13 @@ def write_identity(files: Files, path: Path, members: Members) -> None:
     files.replace_json(path / IDENTITY, owner)
 
 
-def is_new_folder(path: Path, system: SystemCalls) -> bool:
-    """Return whether a data folder has yet to be created. Raises DiskError."""
+def is_new_directory(path: Path, system: SystemCalls) -> bool:
+    """Return whether a data directory has yet to be created. Raises DiskError."""
     return not system.isdir(str(path)) or IDENTITY not in Files(system).names(path)
 
 
 def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members | None:
-    """Return the members in the file `identity`; None for a new folder, and for one of an earlier version.
+    """Return the members in the file `identity`; None for a new directory, and for one of an earlier version.
 
     Also None if the file cannot be read: `DataDir.create_or_open` will report that.
     """
@@ -503,11 +507,13 @@ def recorded_members(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Members 
     numbers = [server.number for server in owner.members if f"{server.id:x}" == owner.member]
     if not numbers:
         return None
-    return Members(int(owner.cluster, 16), numbers[0], owner.founders, owner.members, owner.generation, owner.unique_id)
+    return Members(
+        int(owner.cluster, 16), numbers[0], owner.initial_size, owner.members, owner.generation, owner.unique_id
+    )
 
 
 def require_not_salvaged(path: Path, system: SystemCalls) -> None:
-    """Raise DiskError for a salvaged folder that has not begun its new cluster."""
+    """Raise DiskError for a salvaged directory that has not begun its new cluster."""
     if SALVAGED in Files(system).names(path):
         raise DiskError(
             f"{path} is a salvaged copy, which may lack votes and entries, so it must not join its old cluster: start"
@@ -524,7 +530,7 @@ def read_owner(files: Files, path: Path) -> Owner:
 
 
 def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:
-    """Raise DiskError if a folder belongs to another server, or has another format."""
+    """Raise DiskError if a directory belongs to another server, or has another format."""
     owner = read_owner(files, path)
     for kind, found, expected in (
         ("cluster", owner.cluster, f"{identity.cluster:x}"),
@@ -533,5 +539,5 @@ def check_owner(files: Files, path: Path, identity: wal.Identity) -> None:
         if found != expected:
             raise DiskError(
                 f"{path.parent} belongs to {kind} {found}, but this server to {kind} {expected}:"
-                " use a separate data folder for each server, and always the same --initial-cluster-token"
+                " use a separate data directory for each server, and always the same --initial-cluster-token"
             )

@@ -1,4 +1,4 @@
-"""File operations of the data folder. Errors name the file and say what to do.
+"""File operations of the data directory. Errors name the file and say what to do.
 
 Small files contain one readable line of JSON, then its CRC-32.
 """
@@ -49,10 +49,10 @@ ADVICE = {
     errno.EDQUOT: "raise the disk quota of this user, then start again; no acknowledged write is lost",
     errno.EFBIG: "raise the limit on file sizes (ulimit -f), then start again; no acknowledged write is lost",
     errno.EROFS: "the file system is mounted read-only; mount it read-write, or use another one",
-    errno.EACCES: "the server's user must own the data folder and have access to its parent folders",
-    errno.EPERM: "the server's user must own the data folder and have access to its parent folders",
-    errno.ENOTDIR: "expected the path of a folder, existing or new",
-    errno.EEXIST: "expected the path of a folder, existing or new",
+    errno.EACCES: "the server's user must own the data directory and have access to its parent directories",
+    errno.EPERM: "the server's user must own the data directory and have access to its parent directories",
+    errno.ENOTDIR: "expected the path of a directory, existing or new",
+    errno.EEXIST: "expected the path of a directory, existing or new",
     errno.EIO: "the device has failed; replace it",
     errno.EMFILE: "raise the limit on open files (ulimit -n)",
 }
@@ -69,7 +69,7 @@ class SystemCalls:
         try:
             return started_pool(count, name)
         except RuntimeError as error:
-            raise DiskError(f"cannot start the threads of the data folder: {error}; see ulimit -u") from error
+            raise DiskError(f"cannot start the threads of the data directory: {error}; see ulimit -u") from error
 
     def close(self, descriptor: int) -> None:
         with contextlib.suppress(OSError):
@@ -89,7 +89,7 @@ class SystemCalls:
     isdir = staticmethod(os.path.isdir)
 
     def is_regular(self, descriptor: int) -> bool:
-        """Return whether an open file is a regular file: not a folder, FIFO, socket or device."""
+        """Return whether an open file is a regular file: not a directory, FIFO, socket or device."""
         return stat.S_ISREG(os.fstat(descriptor).st_mode)
 
     def unlinked_size(self, descriptor: int) -> int:
@@ -129,7 +129,7 @@ class File:
         if not flags & os.O_DIRECTORY and not system.is_regular(self._descriptor):
             self.close()
             raise DamageError(
-                f"{path} is not a regular file, but a folder, a FIFO, a socket or a device",
+                f"{path} is not a regular file, but a directory, a FIFO, a socket or a device",
                 "If it has replaced the server's own file, restore that file; do not start the server without it",
             )
 
@@ -166,7 +166,7 @@ class File:
             self._system.fdatasync(self._descriptor)
 
     def sync(self) -> None:
-        """Make the data and metadata of the file durable (fsync). For its name, use `Files.sync_folder`."""
+        """Make the data and metadata of the file durable (fsync). For its name, use `Files.sync_directory`."""
         with disk_errors("sync", self.path):
             self._system.fsync(self._descriptor)
 
@@ -194,7 +194,7 @@ class File:
 
 
 class Files:
-    """Operations on whole files and folders. All methods raise DiskError."""
+    """Operations on whole files and directories. All methods raise DiskError."""
 
     def __init__(self, system: SystemCalls = SYSTEM_CALLS) -> None:
         self.system = system
@@ -230,7 +230,7 @@ class Files:
             file.write(content, 0)
             file.sync()
         self.rename(unfinished, path)
-        self.sync_folder(path.parent)
+        self.sync_directory(path.parent)
 
     def read_json(self, path: Path, kind: type[T]) -> T:
         """Return the value in a small file. Raises DiskError if the file is unreadable or damaged."""
@@ -248,7 +248,7 @@ class Files:
         self.replace(path, b"%s\n%08x\n" % (line, zlib.crc32(line)))
 
     def rename(self, old: Path, new: Path) -> None:
-        """Rename a file within its folder; durable after `sync_folder`."""
+        """Rename a file within its directory; durable after `sync_directory`."""
         self._require_same_process(new)
         with disk_errors("rename to", new):
             self.system.rename(str(old), str(new))
@@ -258,43 +258,43 @@ class Files:
         with disk_errors("remove", path):
             self.system.unlink(str(path))
 
-    def remove_temporary(self, folder: Path) -> None:
-        """Remove the unfinished files in a folder; durable after `sync_folder`."""
-        for name in self.names(folder):
+    def remove_temporary(self, directory: Path) -> None:
+        """Remove the unfinished files in a directory; durable after `sync_directory`."""
+        for name in self.names(directory):
             if name.endswith(TEMPORARY_SUFFIX):
-                self.remove(folder / name)
+                self.remove(directory / name)
 
-    def names(self, folder: Path) -> list[str]:
-        with disk_errors("list", folder):
-            return sorted(self.system.listdir(str(folder)))
+    def names(self, directory: Path) -> list[str]:
+        with disk_errors("list", directory):
+            return sorted(self.system.listdir(str(directory)))
 
-    def make_folder(self, path: Path) -> None:
-        """Create a folder and its missing parents; durable after `sync_parents`."""
+    def make_directory(self, path: Path) -> None:
+        """Create a directory and its missing parents; durable after `sync_parents`."""
         if self.system.isdir(str(path)):
             return
         if path.parent != path:
-            self.make_folder(path.parent)
+            self.make_directory(path.parent)
         with disk_errors("create", path):
             self.system.mkdir(str(path), 0o700)
 
     def sync_parents(self, path: Path) -> None:
-        """Make the names of a folder and of all its parents durable.
+        """Make the names of a directory and of all its parents durable.
 
         Unreadable parents are skipped: this user cannot have created anything in them.
         """
-        for folder in path.parents:
+        for directory in path.parents:
             try:
-                self.sync_folder(folder)
+                self.sync_directory(directory)
             except DiskError as error:
                 if not isinstance(error.__cause__, PermissionError):
                     raise
 
-    def sync_folder(self, path: Path) -> None:
-        """Make the names in a folder durable."""
-        with self.open_folder(path) as folder:
-            folder.sync()
+    def sync_directory(self, path: Path) -> None:
+        """Make the names in a directory durable."""
+        with self.open_directory(path) as directory:
+            directory.sync()
 
-    def open_folder(self, path: Path) -> File:
+    def open_directory(self, path: Path) -> File:
         return self.open(path, os.O_RDONLY | os.O_DIRECTORY)
 
 

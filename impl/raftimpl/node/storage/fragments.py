@@ -88,7 +88,9 @@ class Fragments:
         reaches_end: Whether the last fragment is known to end with the last fsynced record.
     """
 
-    def __init__(self, files: Files, folder: Path, identity: wal.Identity | None, synced: wal.Position | None) -> None:
+    def __init__(
+        self, files: Files, directory: Path, identity: wal.Identity | None, synced: wal.Position | None
+    ) -> None:
         self.identity = identity
         self.damage: list[str] = []
         self.reaches_end = False
@@ -96,16 +98,16 @@ class Fragments:
         self._synced = synced
         self._checksum = 0  # of the last record in the last fragment
         self._searched_bytes = 0
-        names = files.names(folder) if files.system.isdir(str(folder)) else []
+        names = files.names(directory) if files.system.isdir(str(directory)) else []
         numbers = sorted(number for number in map(wal.segment_number, names) if number is not None)
         for at, number in enumerate(numbers):
             if at and number != numbers[at - 1] + 1:
-                self._note(f"{wal.segment_path(folder, number - 1)} is missing")
-            path = wal.segment_path(folder, number)
+                self._note(f"{wal.segment_path(directory, number - 1)} is missing")
+            path = wal.segment_path(directory, number)
             try:
                 self._read_segment(memoryview(files.read(path)), path)
             except DamageError as error:
-                self._note(error.finding)
+                self._note(error.description)
 
     @property
     def last(self) -> Fragment:
@@ -126,8 +128,8 @@ class Fragments:
                 logs.append(without_replaced_entries(log, later))
         return max(logs, key=lambda log: (log.last_index, log.first_index))
 
-    def _note(self, finding: str) -> None:
-        self.damage.append(finding)
+    def _note(self, description: str) -> None:
+        self.damage.append(description)
         self.reaches_end = False
 
     def _advance(self, checksum: int) -> None:

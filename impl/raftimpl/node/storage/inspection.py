@@ -1,4 +1,4 @@
-"""Read a data folder that may be damaged, without changing it: find the damage, and the data that can be saved."""
+"""Read a data directory that may be damaged, without changing it: find the damage, and the data that can be saved."""
 
 import os
 from collections.abc import Callable, Iterator
@@ -18,13 +18,13 @@ T = TypeVar("T")
 
 
 class Inspection:
-    """The damage in a data folder, and the log that is left. Raises DiskError if the system refuses to read a file.
+    """The damage in a data directory, and the log that is left. Raises DiskError if the system refuses to read a file.
 
     Attributes:
-        damage: One sentence for each finding. Without any, a server can start with the folder.
+        damage: One sentence for each damaged place. Without any, a server can start with the directory.
         identity: The ids of the cluster and the server; None if no file has them.
         members: The content of the file `identity`; None if it is lost.
-        openings: How often the folder was opened; 0 if that is lost.
+        openings: How often the directory was opened; 0 if that is lost.
         commit_index: The index up to which the server knew its log to be committed; None if that is lost.
         current_term: The term in the last valid record.
         voted_for: The vote in that record.
@@ -77,7 +77,7 @@ class Inspection:
         try:
             return read()
         except DamageError as error:
-            self.damage.append(error.finding)
+            self.damage.append(error.description)
         except DiskError as error:
             if not isinstance(error.__cause__, FileNotFoundError | NotADirectoryError):
                 raise
@@ -95,31 +95,31 @@ class Inspection:
 
     def _read_log(self, min_records: int) -> None:
         """Read the log as a server does. If that fails, search it for valid records."""
-        folder = self.path / data_dir.WAL
+        directory = self.path / data_dir.WAL
         synced = self._attempt(lambda: wal.read_position(self._files, self.path / data_dir.SYNCED))
         identity = self.identity
-        findings = len(self.damage)
+        earlier_damage = len(self.damage)
         recovered = None
         if identity and synced:
-            recovered = self._attempt(lambda: wal.RecoveredLog(self._files, folder, identity, synced))
+            recovered = self._attempt(lambda: wal.RecoveredLog(self._files, directory, identity, synced))
         if recovered is None:
-            self._read_fragments(synced, findings)
+            self._read_fragments(synced, earlier_damage)
             return
         if self._is_intact(recovered.durable.log.snapshot.content):
             self.log = recovered.durable.log
         else:
-            self._choose_log(Fragments(self._files, folder, identity, synced))
+            self._choose_log(Fragments(self._files, directory, identity, synced))
         self.current_term = recovered.hard.current_term
         self.voted_for = recovered.hard.voted_for
         self.highest_index = max(recovered.hard.last_index, self.log.last_index)
         if recovered.end.record < min_records:
             self.knows_end = False
-            self.damage.append(f"{folder} is an old copy: it has {recovered.end.record} of {min_records} records")
+            self.damage.append(f"{directory} is an old copy: it has {recovered.end.record} of {min_records} records")
 
-    def _read_fragments(self, synced: wal.Position | None, earlier_findings: int) -> None:
+    def _read_fragments(self, synced: wal.Position | None, earlier_damage: int) -> None:
         fragments = Fragments(self._files, self.path / data_dir.WAL, self.identity, synced)
         if fragments.damage:  # they include the first one, at which a server stops
-            self.damage[earlier_findings:] = fragments.damage
+            self.damage[earlier_damage:] = fragments.damage
         self.identity = fragments.identity
         self.current_term = fragments.last.current_term
         self.voted_for = fragments.last.voted_for
@@ -142,21 +142,21 @@ class Inspection:
         snapshots = self.snapshots
         if not snapshot or snapshots is None:
             return not snapshot
-        findings = len(self.damage)
+        earlier_damage = len(self.damage)
         self._attempt(lambda: snapshots.verify(snapshot))
-        return len(self.damage) == findings
+        return len(self.damage) == earlier_damage
 
 
 @contextmanager
 def inspected(path: Path, system: SystemCalls = SYSTEM_CALLS) -> Iterator[Inspection]:
-    """Inspect a data folder, and keep servers from starting with it until the end of the block. No byte is changed.
+    """Inspect a data directory, and keep servers from starting with it until the end of the block. No byte is changed.
 
-    Raises DiskError if the folder is in use, is not a data folder, or cannot be read.
+    Raises DiskError if the directory is in use, is not a data directory, or cannot be read.
     """
     files = Files(system)
     names = files.names(path)
     if not {data_dir.IDENTITY, data_dir.WAL, data_dir.SNAPSHOTS}.intersection(names):
-        raise DiskError(f"{path} is not a data folder: expected the file `identity` or the folder `wal` in it")
+        raise DiskError(f"{path} is not a data directory: expected the file `identity` or the directory `wal` in it")
     with ExitStack() as stack:
         if data_dir.LOCK in names:
             data_dir.take_lock(stack.enter_context(files.open(path / data_dir.LOCK, os.O_RDONLY)))

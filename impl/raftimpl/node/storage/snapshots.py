@@ -30,7 +30,7 @@ SYNC_BYTES = 8 << 20
 
 DAMAGED_SNAPSHOT_ADVICE = (
     "Restore an undamaged copy; other servers with this snapshot have the same file. Do not start the server with an"
-    " empty or older data folder"
+    " empty or older data directory"
 )
 
 
@@ -47,21 +47,21 @@ def snapshot_index(name: bytes) -> int:
 
 
 class Snapshots:
-    """The folder of snapshots. All methods are thread-safe and raise DiskError."""
+    """The directory of snapshots. All methods are thread-safe and raise DiskError."""
 
-    def __init__(self, files: Files, folder: Path) -> None:
+    def __init__(self, files: Files, directory: Path) -> None:
         self.files = files
-        self.folder = folder
+        self.directory = directory
         self._writer_numbers = itertools.count(1)
         self._removing = threading.Lock()
         self._being_read: list[bytes] = []
-        self.names = {name for name in map(str.encode, files.names(folder)) if NAME.fullmatch(name)}
+        self.names = {name for name in map(str.encode, files.names(directory)) if NAME.fullmatch(name)}
 
     def path(self, name: bytes) -> Path:
-        return self.folder / name.decode("ascii")
+        return self.directory / name.decode("ascii")
 
     def new_writer(self) -> "SnapshotWriter":
-        return SnapshotWriter(self, self.folder / f"{next(self._writer_numbers)}{TEMPORARY_SUFFIX}")
+        return SnapshotWriter(self, self.directory / f"{next(self._writer_numbers)}{TEMPORARY_SUFFIX}")
 
     def save(self, index: int, chunks: Iterator[bytes]) -> bytes:
         """Store a snapshot durably; return its name. Stores nothing if `chunks` raises."""
@@ -101,7 +101,7 @@ class Snapshots:
 
     def _verify_and_read(self, name: bytes) -> Iterator[bytes]:
         if name not in self.names:
-            raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.folder}")
+            raise MissingSnapshotError(f"there is no snapshot {name!r} in {self.directory}")
         with self.files.open(self.path(name), os.O_RDONLY, "read") as file:
             found = hashlib.sha256()
             for chunk in file.chunks():
@@ -120,7 +120,7 @@ class Snapshots:
             for other in older:
                 with self.files.open(self.path(other)) as file:
                     self.files.remove(file.path)
-                    self.files.sync_folder(self.folder)
+                    self.files.sync_directory(self.directory)
                     if other not in self._being_read:
                         file.shrink_gradually()
 
@@ -129,8 +129,8 @@ class Snapshots:
         for other in sorted(self.names - {name}):
             self.names.discard(other)
             self.files.remove(self.path(other))
-        self.files.remove_temporary(self.folder)
-        self.files.sync_folder(self.folder)
+        self.files.remove_temporary(self.directory)
+        self.files.sync_directory(self.directory)
 
 
 class SnapshotWriter:
@@ -162,7 +162,7 @@ class SnapshotWriter:
             self._file.close()
             snapshots.files.rename(self._file.path, snapshots.path(name))
             self._is_renamed = True
-            snapshots.files.sync_folder(snapshots.folder)
+            snapshots.files.sync_directory(snapshots.directory)
             snapshots.names.add(name)
             return name
 

@@ -28,7 +28,7 @@ from raftimpl.node.errors import DamageError, DiskError
 from raftimpl.node.storage.files import CHUNK_BYTES, MAX_FILE_BYTES, TEMPORARY_SUFFIX, File, Files, lacks_descriptor
 
 FORMAT = 1
-"""The version of this format. Folders with another version are refused."""
+"""The version of this format. Directories with another version are refused."""
 
 SEGMENT_SUFFIX = ".wal"
 
@@ -40,14 +40,14 @@ MISSING_ENTRY = Entry(0)
 
 LOST_STATE_ADVICE = (
     "This data was fsynced, so other servers may rely on votes and entries that are now lost. The cluster works without"
-    " this server while a majority runs. Do not restart this server with a truncated, empty or older data folder:"
+    " this server while a majority runs. Do not restart this server with a truncated, empty or older data directory:"
     " acknowledged writes could be lost. Restore an undamaged copy of exactly this file if there is one; otherwise"
     " leave this server off, remove it from the cluster, and add a new member"
 )
 """What to do with a server that has lost a part of its durable state; this follows from Raft."""
 
 UNKNOWN_SEGMENT_ADVICE = (
-    "If it was copied there by mistake, move it out of the folder. Otherwise it may contain fsynced data, because a"
+    "If it was copied there by mistake, move it out of the directory. Otherwise it may contain fsynced data, because a"
     " power failure can reset the recorded position: restore an undamaged copy of exactly this file, or leave this"
     " server off"
 )
@@ -243,8 +243,8 @@ class Segment(NamedTuple):
     last_index: int
 
 
-def segment_path(folder: Path, number: int) -> Path:
-    return folder / f"{number:04}{SEGMENT_SUFFIX}"
+def segment_path(directory: Path, number: int) -> Path:
+    return directory / f"{number:04}{SEGMENT_SUFFIX}"
 
 
 def segment_number(name: str) -> int | None:
@@ -274,7 +274,7 @@ class RecoveredLog:
     record there is an error. An invalid record after that is an incomplete write that was never acknowledged.
     """
 
-    def __init__(self, files: Files, folder: Path, identity: Identity, synced: Position) -> None:
+    def __init__(self, files: Files, directory: Path, identity: Identity, synced: Position) -> None:
         self._files = files
         self._identity = identity
         self._synced = synced
@@ -282,37 +282,37 @@ class RecoveredLog:
         self.end = Position(0, 0, 0, 0)
         self.truncated_bytes = 0
         """The size of the incomplete write after the end."""
-        numbers = self._segment_numbers(folder)
+        numbers = self._segment_numbers(directory)
         if synced.segment > numbers[-1]:
-            raise damaged(segment_path(folder, synced.segment), 0, "the segment is missing")
+            raise damaged(segment_path(directory, synced.segment), 0, "the segment is missing")
         if synced.segment < numbers[0]:
-            raise self._wrong_position(segment_path(folder, numbers[0]))
+            raise self._wrong_position(segment_path(directory, numbers[0]))
         self._replay = Replay(HardState())
         for number in numbers:
-            data = self._read_segment(number, segment_path(folder, number), is_last=number == numbers[-1])
+            data = self._read_segment(number, segment_path(directory, number), is_last=number == numbers[-1])
         self.hard = self._replay.hard
         self.durable = self._replay.state()
         if any(entry is MISSING_ENTRY for entry in self.durable.log.entries):
-            missing = segment_path(folder, numbers[0] - 1)
+            missing = segment_path(directory, numbers[0] - 1)
             raise damaged(missing, 0, "the segment is missing, and no snapshot covers its entries")
         begin = synced.offset if synced.segment == numbers[-1] else self._segment_begin
         self.unsynced = bytes(data[begin : self.end.offset])
         """The bytes of the last segment between the synced position and the end."""
 
-    def _segment_numbers(self, folder: Path) -> list[int]:
-        """Return the sorted numbers of the segments in a folder. Raises DiskError if one is missing."""
+    def _segment_numbers(self, directory: Path) -> list[int]:
+        """Return the sorted numbers of the segments in a directory. Raises DiskError if one is missing."""
         numbers = []
-        for name in self._files.names(folder):
+        for name in self._files.names(directory):
             if (number := segment_number(name)) is not None:
                 numbers.append(number)
             elif name.endswith(SEGMENT_SUFFIX):
-                raise DamageError(f"{folder / name} is not a log segment: move it out of this folder")
+                raise DamageError(f"{directory / name} is not a log segment: move it out of this directory")
         numbers.sort()
         if not numbers:
-            raise damaged(segment_path(folder, 1), 0, "the segment is missing")
+            raise damaged(segment_path(directory, 1), 0, "the segment is missing")
         for number, following in itertools.pairwise(numbers):
             if following != number + 1:
-                raise damaged(segment_path(folder, number + 1), 0, "the segment is missing")
+                raise damaged(segment_path(directory, number + 1), 0, "the segment is missing")
         return numbers
 
     def _read_segment(self, number: int, path: Path, is_last: bool) -> memoryview:
@@ -403,10 +403,10 @@ class RecordBatch(NamedTuple):
     hard: HardState
 
 
-def create_log(files: Files, folder: Path, synced: Path, identity: Identity, hard: HardState = EMPTY_STATE) -> None:
+def create_log(files: Files, directory: Path, synced: Path, identity: Identity, hard: HardState = EMPTY_STATE) -> None:
     """Create a log without records, durably. Replaces an unfinished one. `hard` is the state at its beginning."""
     header = SegmentHeader(FORMAT, identity, 1, 1, 0, hard).encoded()
-    files.replace(segment_path(folder, 1), header)
+    files.replace(segment_path(directory, 1), header)
     files.replace(synced, encode_position(Position(0, 1, len(header), 0)))
 
 
@@ -419,13 +419,13 @@ class WriteAheadLog:
     segment_bytes = 16 << 20
     """A new segment is started when the last one has this size."""
 
-    def __init__(self, files: Files, folder: Path, synced: Path, identity: Identity) -> None:
+    def __init__(self, files: Files, directory: Path, synced: Path, identity: Identity) -> None:
         """Read the log. Nothing is changed before `repair`."""
         self._files = files
-        self._folder = folder
+        self._directory = directory
         self._identity = identity
         self._synced_path = synced
-        self.recovered = RecoveredLog(files, folder, identity, read_position(files, synced))
+        self.recovered = RecoveredLog(files, directory, identity, read_position(files, synced))
         """The content of the log when it was opened."""
         self._segments = list(self.recovered.segments)
         self._end = self.recovered.end
@@ -445,14 +445,14 @@ class WriteAheadLog:
         path = self._segments[-1].path
         self._segment = self._open(path)
         self._synced_file = self._open(self._synced_path)
-        self._open_folder = self._files.open_folder(self._folder)  # later, there may be no free descriptor
-        self._open_files.append(self._open_folder)
+        self._open_directory = self._files.open_directory(self._directory)  # later, there may be no free descriptor
+        self._open_files.append(self._open_directory)
         if found.truncated_bytes:
             self._segment.truncate(found.end.offset)
         self._segment.write(found.unsynced, found.end.offset - len(found.unsynced))
         self._segment.sync()
-        self._files.remove_temporary(self._folder)
-        self._open_folder.sync()
+        self._files.remove_temporary(self._directory)
+        self._open_directory.sync()
         self._synced_file.write(encode_position(found.end), 0)
         if not found.truncated_bytes:
             return ""
@@ -500,7 +500,7 @@ class WriteAheadLog:
         """Start a new segment. All earlier ones are durable. Without a free descriptor, the last one grows instead."""
         end = self._end
         number = end.segment + 1
-        path = segment_path(self._folder, number)
+        path = segment_path(self._directory, number)
         header = SegmentHeader(FORMAT, self._identity, number, end.record + 1, end.checksum, self.hard).encoded()
         try:
             segment = self._files.create(path.with_name(path.name + TEMPORARY_SUFFIX))
@@ -513,7 +513,7 @@ class WriteAheadLog:
         segment.sync()
         self._files.rename(segment.path, path)
         segment.path = path
-        self._open_folder.sync()
+        self._open_directory.sync()
         self._open_files.remove(self._segment)
         self._segment.close()
         self._segment = segment
@@ -535,7 +535,7 @@ class WriteAheadLog:
         while self.has_obsolete_segment and max_bytes > 0:
             max_bytes -= self.segment_bytes
             self._files.remove(self._segments.pop(0).path)
-            self._open_folder.sync()
+            self._open_directory.sync()
 
     def close(self) -> None:
         while self._open_files:

@@ -2,7 +2,7 @@
 
 Raft needs messages between servers that disagree about the members (thesis 4.1): a server that has missed a change
 must vote for, and follow, a server that it has never heard of. So a member is refused only for facts that stay true: it
-belongs to another cluster, its removal is committed, or it has lost its data folder (see
+belongs to another cluster, its removal is committed, or it has lost its data directory (see
 `raftimpl.node.storage.data_dir`).
 
 All functions raise PeerError, with the reason, for a refusal. `own` is the identity of this server, with the unique id
@@ -14,7 +14,7 @@ from collections.abc import Collection, Sequence
 from msgspec.structs import replace
 
 from raftimpl.core.checks import MAX_SERVER_ID
-from raftimpl.node.membership import Roster
+from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import Members
 from raftimpl.node.transport.protocol import DistrustedError, EpochProof, Handshake, PeerError, RemovedPeerError
@@ -29,14 +29,14 @@ def name_of(member: Member) -> str:
     return member.name or f"member {member.id:x}"
 
 
-def sender_name(handshake: Handshake, roster: Roster) -> str:
-    known = roster.contacts().get(handshake.sender)
+def sender_name(handshake: Handshake, view: MembershipView) -> str:
+    known = view.contacts().get(handshake.sender)
     return name_of(known) if known else f"server {handshake.sender}"
 
 
-def require_same_cluster(handshake: Handshake, own: Members, roster: Roster) -> None:
+def require_same_cluster(handshake: Handshake, own: Members, view: MembershipView) -> None:
     """Require a handshake for this server, from another server of its cluster that was not removed."""
-    sender = sender_name(handshake, roster)
+    sender = sender_name(handshake, view)
     if handshake.cluster_id != own.cluster_id:
         raise PeerError(
             f"this server belongs to cluster {own.cluster_id:x}, not {handshake.cluster_id:x}: all servers need the"
@@ -48,7 +48,7 @@ def require_same_cluster(handshake: Handshake, own: Members, roster: Roster) -> 
         )
     if handshake.generation > own.generation:
         raise PeerError(f"{own.me.name} belongs to the cluster before --force-new-cluster")
-    if handshake.generation < own.generation or handshake.sender in roster.configuration.removed:
+    if handshake.generation < own.generation or handshake.sender in view.configuration.removed:
         raise RemovedPeerError(f"server {handshake.sender} was removed from the cluster")
     if handshake.to != own.number:
         raise PeerError(f"this is {own.me.name}, but {sender} wanted to connect to server {handshake.to}")
@@ -62,8 +62,8 @@ def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool)
     sender_lacks_id = handshake.unique_id is None and not handshake.awaits_id
     if (own.unique_id and sender_lacks_id) or (handshake.unique_id and lacks_id):
         raise PeerError(
-            f"{own.me.name} belongs to another cluster with the same names: an earlier version has founded only one of"
-            " them. All first members of a new cluster need the same version"
+            f"{own.me.name} belongs to another cluster with the same names: an earlier version has bootstrapped only"
+            " one of them. All first members of a new cluster need the same version"
         )
 
 
@@ -97,46 +97,48 @@ def expected_sender(handshake: Handshake, known: Member | None, admits_guest: bo
     return replace(known or announced, number=handshake.sender, peer_urls=tuple(dict.fromkeys(urls)))
 
 
-# Servers with an empty data folder. `seen` are the servers that have connected to this one, or written to the log.
+# Servers with an empty data directory. `seen` are the servers that have connected to this one, or written to the log.
 
 
-def admit_joiner(urls: tuple[str, ...], own: Members, roster: Roster, seen: Collection[int]) -> Members:
+def admit_joiner(urls: tuple[str, ...], own: Members, view: MembershipView, seen: Collection[int]) -> Members:
     """Return the identity of the new member with these peer URLs.
 
-    The roster must be up to date: an old one may have a removed member at the same URLs.
+    The membership view must be up to date: an old one may have a removed member at the same URLs.
     """
-    for member in roster.members.values():
+    for member in view.members.values():
         if set(member.peer_urls) == set(urls):
             if has_started(member, own, seen):
-                raise lost_folder(member)
-            return replace(own, number=member.number, servers=roster.listed())
+                raise lost_directory(member)
+            return replace(own, number=member.number, servers=view.listed())
     # Not final: this server may belong to another cluster, and have the former address of a member.
     raise PeerError(f"no member has the peer URLs {','.join(urls)}: add it first, {HOW_TO_ADD}")
 
 
-def require_new_founder(founder: Member, cluster_id: int, own: Members, roster: Roster, seen: Collection[int]) -> None:
-    """Require that a server which is about to found a cluster was never a running member of this one.
+def require_new_initial_member(
+    initial_member: Member, cluster_id: int, own: Members, view: MembershipView, seen: Collection[int]
+) -> None:
+    """Require that a server which is about to bootstrap a cluster was never a running member of this one.
 
     A majority of such servers would form a second, empty cluster. They are also recognized by their URLs: after a
     restore or a change of members, their options give them other ids.
     """
     is_same_cluster = cluster_id == own.cluster_id
-    if is_same_cluster and founder.number in roster.configuration.removed:
-        raise lost_folder(founder)
-    for member in roster.members.values():
-        has_same_id = is_same_cluster and member.id == founder.id
-        if (has_same_id or set(member.peer_urls) & set(founder.peer_urls)) and has_started(member, own, seen):
-            raise lost_folder(member)
+    if is_same_cluster and initial_member.number in view.configuration.removed:
+        raise lost_directory(initial_member)
+    for member in view.members.values():
+        has_same_id = is_same_cluster and member.id == initial_member.id
+        if (has_same_id or set(member.peer_urls) & set(initial_member.peer_urls)) and has_started(member, own, seen):
+            raise lost_directory(member)
 
 
 def has_started(member: Member, own: Members, seen: Collection[int]) -> bool:
-    """Founders have their names from the beginning; the other members publish theirs when they start."""
-    return member.number in seen or (member.number >= own.founders and bool(member.name))
+    """Initial members have their names from the beginning; the other members publish theirs when they start."""
+    return member.number in seen or (member.number >= own.initial_size and bool(member.name))
 
 
-def lost_folder(member: Member) -> PeerError:
+def lost_directory(member: Member) -> PeerError:
     return DistrustedError(
-        f"{name_of(member)} has already been bootstrapped, so it must not start with an empty data folder: restore its"
-        " folder, or replace it (`etcdctl member remove`, `etcdctl member add`, --initial-cluster-state existing). If a"
-        " majority is lost, first restart a surviving server with --force-new-cluster"
+        f"{name_of(member)} has already been bootstrapped, so it must not start with an empty data directory: restore"
+        " its directory, or replace it (`etcdctl member remove`, `etcdctl member add`, --initial-cluster-state"
+        " existing). If a majority is lost, first restart a surviving server with --force-new-cluster"
     )

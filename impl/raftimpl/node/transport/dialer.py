@@ -19,7 +19,7 @@ from raftimpl.net.failures import report
 from raftimpl.net.sockets import open_connection
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.errors import ConfigurationError, DiskError
-from raftimpl.node.membership import Roster
+from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.transport import protocol
@@ -57,19 +57,20 @@ def detect_broken_network(writer: asyncio.StreamWriter) -> None:
 
 
 class Dialer:
-    """Connects the server with the identity `own` to the contacts in its roster, and to guests.
+    """Connects the server with the identity `own` to the contacts in its membership view, and to guests.
 
-    A guest is a server that was admitted at a URL which the roster lacks (see `raftimpl.node.transport.admission`).
+    A guest is a server that was admitted at a URL which the membership view lacks (see
+    `raftimpl.node.transport.admission`).
 
     `client_urls` are this server's URLs for clients. `given_urls` are the peer URLs in its options, by name; they are
-    tried after those in the roster, because all members may have moved. `distrusted` is called with `distrusted_by`:
-    the servers that do not trust this data folder, and their reasons.
+    tried after those in the membership view, because all members may have moved. `distrusted` is called with
+    `distrusted_by`: the servers that do not trust this data directory, and their reasons.
     """
 
     def __init__(
         self,
         own: Members,
-        folder: DataDir,
+        directory: DataDir,
         client_urls: tuple[str, ...],
         tls: ssl.SSLContext | None = None,
         random: Random | None = None,
@@ -84,7 +85,7 @@ class Dialer:
         self._own = own
         self._me = own.me
         self._contacts: dict[int, Member] = {}
-        self._folder = folder
+        self._directory = directory
         self._client_urls = client_urls
         self._given_urls = given_urls or {}
         self._tls = tls
@@ -94,7 +95,7 @@ class Dialer:
         self.distrusted: Callable[[Mapping[int, str]], None] = lambda _: None
         self.removed: Callable[[], None] = lambda: None
         self.fail: Callable[[Exception], None] = lambda _: None
-        """Stops this server after an error of its data folder."""
+        """Stops this server after an error of its data directory."""
         self.applied_cluster_id: Callable[[], int | None] = lambda: None
         self.awaits_id: Callable[[], bool] = lambda: True
 
@@ -103,9 +104,9 @@ class Dialer:
         """The identity of this server, with the unique id of its cluster if it knows that by now."""
         return replace(self._own, unique_id=self._own.unique_id or self.applied_cluster_id())
 
-    def set_roster(self, roster: Roster) -> None:
-        """Use the contacts in a roster. A guest whose URL is in it is no guest any more."""
-        contacts = roster.contacts()
+    def set_membership_view(self, view: MembershipView) -> None:
+        """Use the contacts in a membership view. A guest whose URL is in it is no guest any more."""
+        contacts = view.contacts()
         listed = contacts.pop(self._own.number, self._own.me)
         self._me = replace(self._own.me, peer_urls=(*self._own.me.peer_urls[:1], *listed.peer_urls))
         before = self._contacts
@@ -114,10 +115,10 @@ class Dialer:
             for number, member in contacts.items()
         }
         for number, guest in list(self.guests.items()):
-            if number in roster.configuration.removed or self.is_known_at(number, guest.peer_urls[0]):
+            if number in view.configuration.removed or self.is_known_at(number, guest.peer_urls[0]):
                 del self.guests[number]
         for number in (*self.peers, *self._contacts):
-            if self._contacts.get(number) != before.get(number) or number in roster.configuration.removed:
+            if self._contacts.get(number) != before.get(number) or number in view.configuration.removed:
                 self._update_peer(number)
 
     def is_known_at(self, number: int, url: str) -> bool:
@@ -147,12 +148,12 @@ class Dialer:
         if peer is None or not peer.peer_urls:
             raise protocol.PeerError(f"server {to} has no known address")
         try:
-            epochs = await self._folder.publish_epochs()
+            epochs = await self._directory.publish_epochs()
         except DiskError as error:
             self.fail(error)
             raise
         token = self._random.getrandbits(63)
-        epoch = self._folder.epoch_of(to)
+        epoch = self._directory.epoch_of(to)
         proof = None if epoch is None else protocol.EpochProof(epoch, token)
         handshake = self._handshake(
             to,
@@ -185,7 +186,7 @@ class Dialer:
         self, handshake: protocol.Handshake, answer: protocol.HandshakeAnswer, is_verified: bool
     ) -> None:
         """Raise PeerError for a refusal. It can stop this server only if it `is_verified` to come from a member."""
-        if handshake.question is None:  # otherwise, the folder is not checked
+        if handshake.question is None:  # otherwise, the directory is not checked
             self.distrusted_by.pop(handshake.to, None)
         if is_verified and answer.is_removed:
             self.removed()

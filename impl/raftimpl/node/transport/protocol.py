@@ -30,7 +30,7 @@ CONFIRMATION_TIMEOUT_S = 3.0
 """For a server to confirm that a connection is its own. This happens during the handshake."""
 
 MAX_HANDSHAKE_BYTES = 128 << 10
-"""The epochs of a folder take at most 37 KiB."""
+"""The epochs of a directory take at most 37 KiB."""
 
 MAX_FRAME_BYTES = 16 << 20
 """A longer frame is invalid. A message contains at most one entry of more than 1 MiB; that entry is a batch of at most
@@ -41,7 +41,9 @@ PIECE_BYTES = 64 << 10
 
 
 class Handshake(
-    msgspec.Struct, frozen=True, rename={"epochs": "marks", "token_to_confirm": "asks_about", "question": "lease"}
+    msgspec.Struct,
+    frozen=True,
+    rename={"epochs": "marks", "token_to_confirm": "asks_about", "question": "lease", "initial_member": "founder"},
 ):
     """The first frame of a connection: its sender, receiver and purpose.
 
@@ -52,12 +54,12 @@ class Handshake(
     - `measures_read`: to ask how many seconds a linearizable read takes
     - `token_to_confirm`: to ask whether `to` is opening the connection with this token
     - `joins_at`: to ask for the identity of the new member with these peer URLs
-    - `founder`: to ask whether this member, which has no data folder, has run before
+    - `initial_member`: to ask whether this member, which has no data directory, has run before
 
-    `epochs` and `generation` are those of the sender's folder (see `raftimpl.node.storage.data_dir`), `client_urls`
+    `epochs` and `generation` are those of the sender's directory (see `raftimpl.node.storage.data_dir`), `client_urls`
     are its URLs for clients, `token` is a random number that identifies this connection. `member` describes the sender
     to a receiver that does not know it. `unique_id` is that of the sender's cluster. Without it, the sender
-    `awaits_id`, or an earlier version has founded its cluster. With a `challenge`, the sender has met the receiver
+    `awaits_id`, or an earlier version has bootstrapped its cluster. With a `challenge`, the sender has met the receiver
     before, and asks it to prove that: see `EpochProof`.
     """
 
@@ -72,7 +74,7 @@ class Handshake(
     token: int = 0
     token_to_confirm: int | None = None
     joins_at: tuple[str, ...] | None = None
-    founder: Member | None = None
+    initial_member: Member | None = None
     measures_read: bool = False
     member: Member | None = None
     generation: int = 0
@@ -82,8 +84,8 @@ class Handshake(
 
     @property
     def is_first_start(self) -> bool:
-        """Whether the sender has no data folder yet, and only asks whether it may create one."""
-        return self.joins_at is not None or self.founder is not None
+        """Whether the sender has no data directory yet, and only asks whether it may create one."""
+        return self.joins_at is not None or self.initial_member is not None
 
 
 class VersionedHandshake(msgspec.Struct, frozen=True):
@@ -100,8 +102,8 @@ class VersionedHandshake(msgspec.Struct, frozen=True):
 class HandshakeAnswer(msgspec.Struct, frozen=True):
     """The answer to a handshake: the reason of a refusal, "" if the connection is accepted.
 
-    `is_distrusted` means that the reason is the data folder or the identity of the connecting server, `is_removed` that
-    its removal is committed. A server that joins the cluster gets the members with its own number. `proof` answers
+    `is_distrusted` means that the reason is the data directory or the identity of the connecting server, `is_removed`
+    that its removal is committed. A server that joins the cluster gets the members with its own number. `proof` answers
     the `challenge` of the handshake.
     """
 
@@ -113,10 +115,10 @@ class HandshakeAnswer(msgspec.Struct, frozen=True):
 
 
 class EpochProof(NamedTuple):
-    """Shows a server that an answer comes from the data folder that it has met before, not just from that address.
+    """Shows a server that an answer comes from the data directory that it has met before, not just from that address.
 
-    Both know an `epoch` of that folder. Neither value reveals it, and both are valid only for the connection with this
-    `token`.
+    Both know an `epoch` of that directory. Neither value reveals it, and both are valid only for the connection with
+    this `token`.
     """
 
     epoch: int
@@ -143,7 +145,7 @@ class PeerError(RaftError):
 
 
 class DistrustedError(PeerError):
-    """A server's data folder is not the last known one, or it is no member. Trying again will not help."""
+    """A server's data directory is not the last known one, or it is no member. Trying again will not help."""
 
 
 class RemovedPeerError(DistrustedError):

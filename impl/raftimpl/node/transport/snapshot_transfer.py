@@ -57,8 +57,8 @@ class SnapshotReceiver:
     snapshots: if each new attempt replaced the last, a slow `restore` might never end.
     """
 
-    def __init__(self, folder: DataDir) -> None:
-        self._folder = folder
+    def __init__(self, directory: DataDir) -> None:
+        self._directory = directory
         self._keepalives: set[asyncio.Task[None]] = set()
 
     @property
@@ -90,7 +90,7 @@ class SnapshotReceiver:
             loading.callback(keepalive.cancel)
 
         with ExitStack() as loading:
-            replica = await self._folder.receive_snapshot(
+            replica = await self._directory.receive_snapshot(
                 name, chunks(), lambda pieces: load_replica(name, pieces, driver.new_machine)
             )
             assert last is not None

@@ -31,7 +31,7 @@ from raftimpl.net.threads import to_thread
 from raftimpl.node.configuration import parse_url
 from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.errors import DiskError, StateMachineError
-from raftimpl.node.membership import MAX_READ_ELECTION_TIMEOUTS, Roster
+from raftimpl.node.membership import MAX_READ_ELECTION_TIMEOUTS, MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.transport import admission, protocol
@@ -134,13 +134,13 @@ class TcpTransport:
     """
 
     driver: Receiver
-    roster: Roster
+    membership_view: MembershipView
 
     def __init__(
-        self, dialer: Dialer, folder: DataDir, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
+        self, dialer: Dialer, directory: DataDir, tls: ssl.SSLContext | None = None, listener: type[Listener] = Listener
     ) -> None:
         self._dialer = dialer
-        self._folder = folder
+        self._directory = directory
         self._names = dialer.names
         self._acceptor = Acceptor(self.serve, tls, listener)
         self.listen = self._acceptor.listen
@@ -148,7 +148,7 @@ class TcpTransport:
         """The client URLs that other servers have announced."""
         self._links: dict[int, Link] = {}
         self._snapshot_tasks: dict[int, asyncio.Task[None]] = {}
-        self._snapshot_receiver = SnapshotReceiver(folder)
+        self._snapshot_receiver = SnapshotReceiver(directory)
         self._incoming: dict[tuple[int, str], asyncio.Task[None]] = {}
         """The tasks that receive, by sender and purpose: "messages" or "snapshot"."""
         # One for each server: the rate limit of one must not hide another one's warnings.
@@ -166,9 +166,9 @@ class TcpTransport:
         self._dialer.awaits_id = lambda: driver.replica.awaits_cluster_id
         self._acceptor.start()
 
-    def set_roster(self, roster: Roster) -> None:
-        self.roster = roster
-        self._dialer.set_roster(roster)
+    def set_membership_view(self, view: MembershipView) -> None:
+        self.membership_view = view
+        self._dialer.set_membership_view(view)
         self._connect()
 
     def _connect(self) -> None:
@@ -227,7 +227,7 @@ class TcpTransport:
             self._snapshot_tasks[to] = task
             task.add_done_callback(lambda _: self._snapshot_tasks.pop(to))
 
-    def snapshots_under_way(self) -> tuple[int, ...]:
+    def snapshots_in_flight(self) -> tuple[int, ...]:
         return tuple(sorted(self._snapshot_tasks))
 
     async def _send_snapshot(self, to: int, message: InstallSnapshot, clock: int) -> None:
@@ -240,7 +240,7 @@ class TcpTransport:
             return
         try:
             with closing(writer):
-                chunks = await to_thread(self._folder.read_snapshot, name)
+                chunks = await to_thread(self._directory.read_snapshot, name)
                 last = protocol.ClockedMessage(clock, message)
                 await send_snapshot(chunks, last, reader, writer, lambda: self.driver.heard_from(to))
         except (OSError, EOFError, protocol.PeerError, DiskError) as error:
@@ -324,7 +324,7 @@ class TcpTransport:
                 handshake = protocol.read_handshake(encoded, self._names)
                 certificate = writer.get_extra_info("peercert")
                 if handshake.challenge is not None:
-                    proof = admission.proof_for(handshake, await self._folder.publish_epochs())
+                    proof = admission.proof_for(handshake, await self._directory.publish_epochs())
                 answer = await self._answer(handshake, certificate, has_met=proof is not None)
             except protocol.PeerError as error:
                 answer = protocol.refusal_of(error)
@@ -342,13 +342,17 @@ class TcpTransport:
         if handshake.joins_at is not None:
             if await self.driver.measure_read() is None:
                 raise protocol.PeerError(f"{own.me.name} does not reach a quorum")
-            identity = admission.admit_joiner(handshake.joins_at, self._dialer.own, self.roster, self._seen_servers())
+            identity = admission.admit_joiner(
+                handshake.joins_at, self._dialer.own, self.membership_view, self._seen_servers()
+            )
             return protocol.HandshakeAnswer(admission=identity)
-        founder = handshake.founder
-        if founder:
-            admission.require_new_founder(founder, handshake.cluster_id, own, self.roster, self._seen_servers())
+        initial_member = handshake.initial_member
+        if initial_member:
+            admission.require_new_initial_member(
+                initial_member, handshake.cluster_id, own, self.membership_view, self._seen_servers()
+            )
             return protocol.HandshakeAnswer()
-        admission.require_same_cluster(handshake, own, self.roster)
+        admission.require_same_cluster(handshake, own, self.membership_view)
         if handshake.token_to_confirm is not None:
             self._dialer.require_dialing(handshake.sender, handshake.token_to_confirm)
             return protocol.HandshakeAnswer()
@@ -365,38 +369,43 @@ class TcpTransport:
         """Raise PeerError unless a server that knows no epoch of this one may still be of the same cluster."""
         own = self._dialer.own
         if handshake.challenge is not None:
+            sender = admission.sender_name(handshake, self.membership_view)
             raise protocol.PeerError(
-                f"{admission.sender_name(handshake, self.roster)} has seen {own.me.name} with another data folder, or"
-                " with a newer state of this one: they belong to different clusters, or one has lost votes or entries"
+                f"{sender} has seen {own.me.name} with another data directory, or with a newer state of this one:"
+                " they belong to different clusters, or one has lost votes or entries"
             )
-        if self._folder.epoch_of(handshake.sender) is None:  # otherwise, the sender's epochs will tell
+        if self._directory.epoch_of(handshake.sender) is None:  # otherwise, the sender's epochs will tell
             admission.require_same_kind_of_id(handshake, own, self._dialer.awaits_id())
 
     def _seen_servers(self) -> frozenset[int]:
-        return self._folder.seen_peers.union(self.driver.replica.sessions)
+        return self._directory.seen_peers.union(self.driver.replica.sessions)
 
     def _expected_sender(self, handshake: protocol.Handshake, has_met: bool) -> Member:
         admits_guest = self.driver.is_leaderless and admission.may_be_guest(handshake, self._dialer.own, has_met)
         return admission.expected_sender(handshake, self._dialer.peers.get(handshake.sender), admits_guest)
 
     async def _admit(self, sender: Member, handshake: protocol.Handshake) -> None:
-        """Raise PeerError, with the reason, unless the connection is the sender's, and its data folder is intact."""
+        """Raise PeerError, with the reason, unless the connection is the sender's, and its data directory is intact."""
         url = await self._dialer.confirm(sender, handshake.token)
         name = admission.name_of(sender)
         me = self._dialer.own.me.name
         # The epochs of an unknown guest are not recorded: the real member with its number would be refused for good.
-        is_stranger = not self._dialer.is_known_at(sender.number, url) and self._folder.epoch_of(sender.number) is None
-        if not (is_stranger or await self._folder.accept_peer(sender.number, handshake.epochs)):
-            raise protocol.DistrustedError(  # the folder of this server may also be the old copy
-                f"{me} has seen {name} with another data folder, or with a newer state of this one: {name} or {me}"
-                " has an old data folder, and has lost votes or entries. Stop that server, and restore its folder"
+        is_stranger = (
+            not self._dialer.is_known_at(sender.number, url) and self._directory.epoch_of(sender.number) is None
+        )
+        if not (is_stranger or await self._directory.accept_peer(sender.number, handshake.epochs)):
+            raise protocol.DistrustedError(  # the directory of this server may also be the old copy
+                f"{me} has seen {name} with another data directory, or with a newer state of this one: {name} or {me}"
+                " has an old data directory, and has lost votes or entries. Stop that server, and restore its directory"
                 " or replace the server"
             )
         if sender.number in self._dialer.distrusted_by:  # messages would go in one direction only
             raise protocol.PeerError(
-                f"{name} does not trust the data folder of {me}, so {me} does not listen to {name}"
+                f"{name} does not trust the data directory of {me}, so {me} does not listen to {name}"
             )
-        admission.require_same_cluster(handshake, self._dialer.own, self.roster)  # it may have been removed meanwhile
+        admission.require_same_cluster(
+            handshake, self._dialer.own, self.membership_view
+        )  # it may have been removed meanwhile
         self._use_url(sender, url)
         self.client_urls[sender.number] = handshake.client_urls
 

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from raftimpl.etcd.service import DEFAULTS, ApiOptions
 from raftimpl.logs import LEVELS
 from raftimpl.net.tls import TlsFiles
-from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, founders, parse_url, urls_by_name
+from raftimpl.node.configuration import NodeConfiguration, Url, at_new_urls, initial_members, parse_url, urls_by_name
 from raftimpl.node.errors import ConfigurationError
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.records import Member
@@ -185,7 +185,7 @@ def options_of(given: Mapping[Any, Any], source: str, unknown_variables: Sequenc
 
 
 def configuration_of(options: ServerOptions, system: SystemCalls = SYSTEM_CALLS) -> ServerConfiguration:
-    """Return the configuration for some options and, if it exists, their data folder. Raises ConfigurationError."""
+    """Return the configuration for some options and, if it exists, their data directory. Raises ConfigurationError."""
     members = members_of(options)
     recorded = recorded_members(data_dir_of(options), system)
     if recorded:
@@ -236,7 +236,7 @@ def gives_peer_urls(options: ServerOptions) -> bool:
 
 
 def with_options(recorded: Members, options: ServerOptions) -> Members:
-    """Return the members of an existing data folder. The options only tell where they are now.
+    """Return the members of an existing data directory. The options only tell where they are now.
 
     A single server that never got a name, as after a restore with --data-dir alone, takes the one in the options.
     """
@@ -293,7 +293,7 @@ def members_of(options: ServerOptions, restored: str = "") -> Members:
         raise ConfigurationError(
             f"invalid --name {options.name}: expected a server in --initial-cluster, {', '.join(sorted(urls))}"
         )
-    return founders("--initial-cluster", urls, options.name, options.initial_cluster_token + restored)
+    return initial_members("--initial-cluster", urls, options.name, options.initial_cluster_token + restored)
 
 
 def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condition for each value

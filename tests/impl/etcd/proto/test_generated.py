@@ -27,17 +27,17 @@ globals().update(
 '''
 
 
-def generate(folder: Path) -> None:
-    """Write the modules and their type stubs to a folder, by the paths of the .proto files."""
+def generate(directory: Path) -> None:
+    """Write the modules and their type stubs to a directory, by the paths of the .proto files."""
     protoc = pytest.importorskip("grpc_tools.protoc")
-    described = folder / "described"
-    arguments = ["protoc", f"--proto_path={SOURCE}", f"--descriptor_set_out={described}", f"--pyi_out={folder}"]
+    described = directory / "described"
+    arguments = ["protoc", f"--proto_path={SOURCE}", f"--descriptor_set_out={described}", f"--pyi_out={directory}"]
     if protoc.main([*arguments, *PROTOS]) != 0:
         raise ValueError("protoc could not read the .proto files; see above")
     files = FileDescriptorSet.FromString(described.read_bytes()).file
     described.unlink()
     for file in files:
-        path = folder / file.name.replace(".proto", "_pb2.py")
+        path = directory / file.name.replace(".proto", "_pb2.py")
         imported = [name.replace(".proto", "_pb2").replace("/", ".") for name in file.dependency]
         serialized = file.SerializeToString(deterministic=True)
         lines = [f"        {serialized[start : start + WIDTH]!r}" for start in range(0, len(serialized), WIDTH)]

@@ -70,7 +70,7 @@ def test_there_are_at_most_so_many_connections(monkeypatch: pytest.MonkeyPatch) 
     with capture_logs() as logs:
         run(scenario)
     assert logs == [{"event": "a connection was refused: there are too many", "log_level": "warning", "most": MOST,
-                     "refused": 1, "untold": 0}]  # fmt: skip
+                     "refused": 1, "suppressed": 0}]  # fmt: skip
 
 
 def test_a_server_is_left_descriptors_of_its_own() -> None:
@@ -194,9 +194,9 @@ def test_a_handshake_that_fails_is_told(certificates: Path, tmp_path: Path, clie
             if client == "no TLS":
                 await talk(one.port, VERSION)
             else:
-                folder = tmp_path if client == "foreign" else certificates
+                directory = tmp_path if client == "foreign" else certificates
                 with pytest.raises((ssl.SSLError, ConnectionError, asyncio.IncompleteReadError)) as refused:
-                    await version_over_tls(folder, one.port, None, mutual=client == "foreign")
+                    await version_over_tls(directory, one.port, None, mutual=client == "foreign")
                 assert "alert" not in str(refused.value).lower()
             await eventually(lambda: logs)
             assert not len(one.server._connections)

@@ -423,7 +423,7 @@ async def test_the_core_gets_no_transfer_to_a_server_whose_removal_has_begun() -
         await leader.write(Put(KEY))
         target = (leader.state.id + 1) % 3
         world.isolate(leader.state.id)
-        removing = asyncio.create_task(leader.change_members(removal(leader.roster, target + 1)))
+        removing = asyncio.create_task(leader.change_members(removal(leader.membership_view, target + 1)))
         await asyncio.sleep(TIMING.heartbeat_interval)
         with patch.object(leader.raft, "step", wraps=leader.raft.step) as step:
             for each in (target, leader.state.id):

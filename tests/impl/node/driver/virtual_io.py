@@ -203,7 +203,7 @@ class VirtualTransport:
     def send(self, to: int, message: Message, clock: int) -> None:
         self._network.send(self._server, to, message, clock)
 
-    def snapshots_under_way(self) -> tuple[int, ...]:
+    def snapshots_in_flight(self) -> tuple[int, ...]:
         return ()
 
     def is_connected(self, peer: int) -> bool:
@@ -212,7 +212,7 @@ class VirtualTransport:
     def start(self, node: Driver) -> None:
         self._network.connect(self._server, node)
 
-    def set_roster(self, roster: object) -> None:
+    def set_membership_view(self, view: object) -> None:
         """Do nothing: all servers can reach each other."""
 
     def refuse(self, sender: int, reason: str) -> None:

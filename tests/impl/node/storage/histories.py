@@ -1,4 +1,4 @@
-"""Data folders in memory with real commands and snapshots, and every history that their server has had."""
+"""Data directories in memory with real commands and snapshots, and every history that their server has had."""
 
 import itertools
 from contextlib import closing
@@ -13,7 +13,7 @@ from raftimpl.node.records import Batch
 from raftimpl.node.replica import Replica
 from raftimpl.node.storage.data_dir import DataDir, recorded_members
 from raftproof.torture.simulated.file_system import MemoryFileSystem
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 
 PATH = Path("/data")
 COPY = Path("/copy")
@@ -34,7 +34,7 @@ class Journal:
 
 
 class Life:
-    """Writes to the folder PATH as a follower does. The commands are 1, 2, 3 and so on, one in each entry."""
+    """Writes to the directory PATH as a follower does. The commands are 1, 2, 3 and so on, one in each entry."""
 
     def __init__(self, segment_bytes: int = 1 << 20) -> None:
         self.system = MemoryFileSystem()
@@ -43,7 +43,7 @@ class Life:
         self.histories: list[list[int]] = [[]]
         """The commands in `log` after each change."""
         self.commit_index = 0
-        self._folder = opened(PATH, system=self.system, segment_bytes=segment_bytes)
+        self._directory = opened(PATH, system=self.system, segment_bytes=segment_bytes)
         self._term = 1
         self._commands = itertools.count(1)
         self._taken: Snapshot | None = None
@@ -60,7 +60,7 @@ class Life:
 
     def commit(self, index: int) -> None:
         self.commit_index = index
-        self._folder.record_commit(index)
+        self._directory.record_commit(index)
 
     def take_snapshot(self) -> None:
         """Save the committed state. As in a node, the log does not name the snapshot before `compact`."""
@@ -68,14 +68,14 @@ class Life:
             replica = Replica(Journal)
             for index, entry in enumerate(self.log[: self.commit_index], 1):
                 replica.apply(index, entry.command)
-            name = self._folder._snapshots.save(self.commit_index, replica.to_snapshot())
+            name = self._directory._snapshots.save(self.commit_index, replica.to_snapshot())
             self._taken = Snapshot(self.commit_index, self.log[self.commit_index - 1].term, name)
 
     def compact(self) -> None:
         if self._taken:
             self._write(Persist(self._term, 0, len(self.log) + 1, snapshot=self._taken))
-            self._folder._log.discard()
-            self._folder._snapshots.remove_before(self._taken.content)
+            self._directory._log.discard()
+            self._directory._snapshots.remove_before(self._taken.content)
 
     def install(self, count: int) -> None:
         """Install the snapshot of a new leader, which has `count` other entries after the committed ones."""
@@ -86,7 +86,7 @@ class Life:
         self.compact()
 
     def close(self) -> None:
-        self._folder.close()
+        self._directory.close()
 
     def _extend(self, after: int, count: int) -> None:
         commands = list(itertools.islice(self._commands, count))
@@ -94,21 +94,21 @@ class Life:
         self.histories.append(self.histories[-1][:after] + commands)
 
     def _write(self, write: Persist) -> None:
-        self._folder.append(write)
-        self._folder._log.write(self._folder._log.take_batch())
+        self._directory.append(write)
+        self._directory._log.write(self._directory._log.take_batch())
 
 
-def contents(system: MemoryFileSystem, folder: Path) -> dict[str, bytes]:
-    """Return all files below a folder, by their paths."""
+def contents(system: MemoryFileSystem, directory: Path) -> dict[str, bytes]:
+    """Return all files below a directory, by their paths."""
     files = {}
-    for path in (folder / name for name in system.listing(str(folder))):
+    for path in (directory / name for name in system.listing(str(directory))):
         files |= contents(system, path) if system.isdir(str(path)) else {str(path): system.content(str(path))}
     return files
 
 
 def commands_in(system: MemoryFileSystem, path: Path) -> list[int]:
-    """Open a folder as a server does; return the commands in its snapshot and its log."""
+    """Open a directory as a server does; return the commands in its snapshot and its log."""
     members = recorded_members(path, system)
     assert members
-    with closing(DataDir.create_or_open(path, members, system)) as folder:
-        return replica_from_disk(folder, folder.durable.log.last_index, Journal).machine.commands
+    with closing(DataDir.create_or_open(path, members, system)) as directory:
+        return replica_from_disk(directory, directory.durable.log.last_index, Journal).machine.commands

@@ -1,4 +1,4 @@
-"""The data folder of a server: ownership, locks, errors of the operating system, snapshots."""
+"""The data directory of a server: ownership, locks, errors of the operating system, snapshots."""
 
 import asyncio
 import ctypes
@@ -24,7 +24,7 @@ from raftimpl.node.storage.data_dir import EARLIER_EPOCHS, EPOCHS, MAX_EPOCHS, D
 from raftimpl.node.storage.files import Files
 from raftproof.torture.simulated.file_system import MemoryFileSystem
 from tests.impl.node.replicas import load_replica
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 
 
 def entry(index: int, command: bytes = b"x") -> Persist:
@@ -32,10 +32,10 @@ def entry(index: int, command: bytes = b"x") -> Persist:
 
 
 @pytest.fixture
-def folder(tmp_path: Path) -> Iterator[DataDir]:
-    folder = opened(tmp_path / "data")
-    yield folder
-    folder.close()
+def directory(tmp_path: Path) -> Iterator[DataDir]:
+    directory = opened(tmp_path / "data")
+    yield directory
+    directory.close()
 
 
 async def each(*chunks: bytes) -> AsyncIterator[bytes]:
@@ -43,17 +43,17 @@ async def each(*chunks: bytes) -> AsyncIterator[bytes]:
         yield chunk
 
 
-def test_a_folder_is_a_disk(tmp_path: Path) -> None:
-    folder: Disk = opened(tmp_path / "not" / "yet" / "there")
-    assert (folder.durable, folder.records, folder.incarnation) == (DurableState(), 0, 1)
+def test_a_directory_is_a_disk(tmp_path: Path) -> None:
+    directory: Disk = opened(tmp_path / "not" / "yet" / "there")
+    assert (directory.durable, directory.records, directory.incarnation) == (DurableState(), 0, 1)
 
 
 def test_synced_records_are_recovered(tmp_path: Path) -> None:
-    folder = opened(tmp_path)
-    assert [folder.append(entry(1)), folder.append(entry(2, b"y"))] == [1, 2]
-    asyncio.run(folder.sync())
-    folder.append(entry(3))
-    folder.close()
+    directory = opened(tmp_path)
+    assert [directory.append(entry(1)), directory.append(entry(2, b"y"))] == [1, 2]
+    asyncio.run(directory.sync())
+    directory.append(entry(3))
+    directory.close()
     again = opened(tmp_path)
     assert again.durable == DurableState(1, 0, DurableState().log.extended((Entry(1, b"x"), Entry(1, b"y"))))
     assert (again.records, again.incarnation, again.repaired) == (2, 2, "")
@@ -63,22 +63,22 @@ def test_synced_records_are_recovered(tmp_path: Path) -> None:
 def test_syncs_at_the_same_time(tmp_path: Path) -> None:
     """Each sync returns when the records before it are durable. A cancelled one loses nothing."""
 
-    async def write(folder: DataDir) -> None:
+    async def write(directory: DataDir) -> None:
         is_free = threading.Event()
-        folder._syncing.submit(is_free.wait)
+        directory._syncing.submit(is_free.wait)
         syncs = []
         for index in range(1, 11):
-            folder.append(entry(index))
-            syncs.append(asyncio.create_task(folder.sync()))
+            directory.append(entry(index))
+            syncs.append(asyncio.create_task(directory.sync()))
             await asyncio.sleep(0)
         syncs[3].cancel()
         await asyncio.wait({syncs[3]})
         is_free.set()
         await syncs[-1]
 
-    folder = opened(tmp_path)
-    asyncio.run(write(folder))
-    folder.close()
+    directory = opened(tmp_path)
+    asyncio.run(write(directory))
+    directory.close()
     again = opened(tmp_path)
     assert again.durable.log.last_index == again.records == 10
     again.close()
@@ -88,23 +88,23 @@ def test_syncs_at_the_same_time(tmp_path: Path) -> None:
 
 
 def accepted(path: Path, epochs: Sequence[int]) -> bool:
-    folder = opened(path)
+    directory = opened(path)
     try:
-        return asyncio.run(folder.accept_peer(2, epochs))
+        return asyncio.run(directory.accept_peer(2, epochs))
     finally:
-        folder.close()
+        directory.close()
 
 
 def epochs_of(path: Path) -> tuple[int, ...]:
-    folder = opened(path)
+    directory = opened(path)
     try:
-        return asyncio.run(folder.publish_epochs())
+        return asyncio.run(directory.publish_epochs())
     finally:
-        folder.close()
+        directory.close()
 
 
-def test_new_and_old_folders_are_detected_by_their_epochs(tmp_path: Path) -> None:
-    """The current folder is accepted however often it was opened."""
+def test_new_and_old_directories_are_detected_by_their_epochs(tmp_path: Path) -> None:
+    """The current directory is accepted however often it was opened."""
     mine = tmp_path / "mine"
     other = tmp_path / "other"
     copy = tmp_path / "copy"
@@ -120,12 +120,12 @@ def test_new_and_old_folders_are_detected_by_their_epochs(tmp_path: Path) -> Non
     assert accepted(mine, epochs_of(other)[:7])
 
 
-def test_epochs_of_several_servers_at_the_same_time(folder: DataDir) -> None:
+def test_epochs_of_several_servers_at_the_same_time(directory: DataDir) -> None:
     async def meet_all() -> list[bool]:
-        return await asyncio.gather(*(folder.accept_peer(server, [server]) for server in range(50)))
+        return await asyncio.gather(*(directory.accept_peer(server, [server]) for server in range(50)))
 
     assert all(asyncio.run(meet_all()))
-    assert not asyncio.run(folder.accept_peer(49, [0]))
+    assert not asyncio.run(directory.accept_peer(49, [0]))
 
 
 def test_failed_starts_do_not_displace_old_epochs(tmp_path: Path) -> None:
@@ -138,12 +138,12 @@ def test_failed_starts_do_not_displace_old_epochs(tmp_path: Path) -> None:
 
 
 def opened_often(path: Path) -> int:
-    folder = opened(path)
-    folder.close()
-    return folder.incarnation - 1
+    directory = opened(path)
+    directory.close()
+    return directory.incarnation - 1
 
 
-def test_a_folder_of_an_earlier_version_keeps_its_epochs(tmp_path: Path) -> None:
+def test_a_directory_of_an_earlier_version_keeps_its_epochs(tmp_path: Path) -> None:
     opened_often(tmp_path / "s1")
     (tmp_path / "s1" / EPOCHS).rename(tmp_path / "s1" / EARLIER_EPOCHS)
     assert opened_often(tmp_path / "s1") == 1
@@ -163,10 +163,10 @@ def test_an_old_copy_of_the_log_is_refused(tmp_path: Path) -> None:
     data = tmp_path / "data"
     copy = tmp_path / "copy"
     for number in range(1, 3):
-        folder = opened(data)
-        folder.append(entry(number))
-        asyncio.run(folder.sync())
-        folder.close()
+        directory = opened(data)
+        directory.append(entry(number))
+        asyncio.run(directory.sync())
+        directory.close()
         if number == 1:
             shutil.copytree(data, copy)
     opened(data).close()
@@ -178,7 +178,7 @@ def test_an_old_copy_of_the_log_is_refused(tmp_path: Path) -> None:
         else:
             shutil.copy(copy / name, there)
     with pytest.raises(
-        DiskError, match=f"{data / 'wal'} ends with record 1, but had 2 when the folder was last opened"
+        DiskError, match=f"{data / 'wal'} ends with record 1, but had 2 when the directory was last opened"
     ):
         opened(data)
 
@@ -187,33 +187,33 @@ def test_an_old_copy_of_the_log_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(("cluster", "member", "text"), [(255, 1, "cluster 7"), (7, 255, "member 1")])
-def test_a_folder_of_another_server_is_refused(tmp_path: Path, cluster: int, member: int, text: str) -> None:
+def test_a_directory_of_another_server_is_refused(tmp_path: Path, cluster: int, member: int, text: str) -> None:
     opened(tmp_path).close()
     with pytest.raises(DiskError, match=rf"{tmp_path} belongs to {text}, but this server to \w+ ff: use a separate"):
         opened(tmp_path, cluster, member)
     opened(tmp_path).close()
 
 
-def test_a_folder_with_other_files_is_refused(tmp_path: Path) -> None:
+def test_a_directory_with_other_files_is_refused(tmp_path: Path) -> None:
     (tmp_path / "holiday.jpg").touch()
-    with pytest.raises(DiskError, match=f"{tmp_path} is not a data folder, because it contains 'holiday.jpg'"):
+    with pytest.raises(DiskError, match=f"{tmp_path} is not a data directory, because it contains 'holiday.jpg'"):
         opened(tmp_path)
     assert os.listdir(tmp_path) == ["holiday.jpg"]
 
 
-def test_a_folder_cannot_be_opened_twice(tmp_path: Path) -> None:
-    folder = opened(tmp_path)
+def test_a_directory_cannot_be_opened_twice(tmp_path: Path) -> None:
+    directory = opened(tmp_path)
     with pytest.raises(DiskError, match=f"{tmp_path} is in use by process {os.getpid()}: stop that server first"):
         opened(tmp_path)
-    folder.close()
+    directory.close()
     opened(tmp_path).close()
 
 
-def test_a_folder_cannot_be_opened_by_two_processes(tmp_path: Path) -> None:
+def test_a_directory_cannot_be_opened_by_two_processes(tmp_path: Path) -> None:
     """The error names the first process. A killed process holds no lock."""
     code = (
-        "import sys; from pathlib import Path; from tests.impl.node.storage.folders import opened;"
-        f"folder = opened(Path({str(tmp_path)!r})); print('open', flush=True); sys.stdin.read()"
+        "import sys; from pathlib import Path; from tests.impl.node.storage.directories import opened;"
+        f"directory = opened(Path({str(tmp_path)!r})); print('open', flush=True); sys.stdin.read()"
     )
     pipe = subprocess.PIPE
     with subprocess.Popen([sys.executable, "-c", code], stdin=pipe, stdout=pipe) as other:
@@ -251,18 +251,18 @@ def in_place_of(path: Path, kind: str) -> None:
             os.mkfifo(path)
         case "a device":
             path.symlink_to("/dev/zero")
-        case "a folder":
+        case "a directory":
             path.mkdir()
         case "a loop of links":
             path.symlink_to(path)
 
 
-@pytest.mark.parametrize("kind", ["a FIFO", "a device", "a folder", "a loop of links"])
+@pytest.mark.parametrize("kind", ["a FIFO", "a device", "a directory", "a loop of links"])
 def test_something_else_in_place_of_a_file_is_refused_at_once(tmp_path: Path, kind: str) -> None:
-    folder = opened(tmp_path / "example")
-    name = snapshot_of(folder, 1, b"state").decode()
-    cut(folder, 1, name.encode())
-    folder.close()
+    directory = opened(tmp_path / "example")
+    name = snapshot_of(directory, 1, b"state").decode()
+    cut(directory, 1, name.encode())
+    directory.close()
     for file in ("lock", "identity", "epochs", "peers", "synced", "wal/0001.wal", f"snapshots/{name}"):
         data = tmp_path / file.replace("/", " ")
         shutil.copytree(tmp_path / "example", data)
@@ -301,7 +301,7 @@ def test_a_missing_synced_position(tmp_path: Path) -> None:
         opened(tmp_path)
 
 
-def test_a_folder_with_another_format_is_refused(tmp_path: Path) -> None:
+def test_a_directory_with_another_format_is_refused(tmp_path: Path) -> None:
     opened(tmp_path).close()
     Files().replace_json(tmp_path / "identity", {"format": 2, "cluster": "7", "member": "1"})
     with pytest.raises(DiskError, match="identity has format 2; this version reads format 1"):
@@ -310,34 +310,38 @@ def test_a_folder_with_another_format_is_refused(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("kind", ["records", "snapshots"])
 def test_a_missing_identity_does_not_create_a_new_server(tmp_path: Path, kind: str) -> None:
-    """Only an unfinished folder without data may be created again."""
-    folder = opened(tmp_path)
+    """Only an unfinished directory without data may be created again."""
+    directory = opened(tmp_path)
     if kind == "records":
-        folder.append(entry(1))
-        asyncio.run(folder.sync())
+        directory.append(entry(1))
+        asyncio.run(directory.sync())
     else:
-        asyncio.run(folder.save_snapshot(1, iter([b"state"])))
-    folder.close()
+        asyncio.run(directory.save_snapshot(1, iter([b"state"])))
+    directory.close()
     (tmp_path / "identity").unlink()
-    with pytest.raises(DiskError, match=f"{tmp_path}/identity is missing, but the folder contains data"):
+    with pytest.raises(DiskError, match=f"{tmp_path}/identity is missing, but the directory contains data"):
         opened(tmp_path)
 
 
 # What the operating system refuses
 
 
-def test_a_file_in_place_of_the_folder(tmp_path: Path) -> None:
+def test_a_file_in_place_of_the_directory(tmp_path: Path) -> None:
     (tmp_path / "file").touch()
-    with pytest.raises(DiskError, match=f"cannot create {tmp_path}/file: File exists; expected the path of a folder"):
+    with pytest.raises(
+        DiskError, match=f"cannot create {tmp_path}/file: File exists; expected the path of a directory"
+    ):
         opened(tmp_path / "file")
-    with pytest.raises(DiskError, match=f"cannot create {tmp_path}/file: File exists; expected the path of a folder"):
+    with pytest.raises(
+        DiskError, match=f"cannot create {tmp_path}/file: File exists; expected the path of a directory"
+    ):
         opened(tmp_path / "file" / "x")
 
 
 @pytest.mark.parametrize(
     ("number", "text"),
     [
-        (errno.EACCES, "Permission denied; the server's user must own the data folder"),
+        (errno.EACCES, "Permission denied; the server's user must own the data directory"),
         (errno.EROFS, "Read-only file system; the file system is mounted read-only"),
         (errno.ENOSPC, "No space left on device; free some space on this disk"),
         (errno.EMFILE, r"Too many open files; raise the limit on open files"),
@@ -349,7 +353,7 @@ def test_errors_name_the_file_and_the_remedy(number: int, text: str) -> None:
     system.mkdir("/data")
     system.names.clear()
     system.calls = 0
-    system.fail_at = {2: number}  # the first call after listing the folder
+    system.fail_at = {2: number}  # the first call after listing the directory
     with pytest.raises(DiskError, match=f"cannot open /data/lock: {text}"):
         opened(Path("/data"), system=system)
     assert system.names[1] == "create"
@@ -359,26 +363,26 @@ def test_errors_name_the_file_and_the_remedy(number: int, text: str) -> None:
 def test_a_full_disk(tmp_path: Path) -> None:
     """After an error, nothing more is written. With free space again, all synced records are recovered."""
     with mounted(tmp_path, "size=300k"):
-        folder = opened(tmp_path / "data")
+        directory = opened(tmp_path / "data")
         synced = 0
 
         async def fill() -> None:
             nonlocal synced
             for index in range(1, 1000):
-                folder.append(entry(index, b"x" * 1000))
-                await folder.sync()
+                directory.append(entry(index, b"x" * 1000))
+                await directory.sync()
                 synced = index
 
         with pytest.raises(DiskError, match=rf"cannot write to {tmp_path}/data/wal/0001.wal: No space left"):
             asyncio.run(fill())
         assert synced > 100
         with pytest.raises(DiskError, match="is unusable since an earlier error: cannot write to"):
-            folder.append(entry(synced + 1))
+            directory.append(entry(synced + 1))
         with pytest.raises(DiskError, match="is unusable since an earlier error: cannot write to"):
-            asyncio.run(folder.sync())
+            asyncio.run(directory.sync())
         with pytest.raises(DiskError, match="is unusable since an earlier error: cannot write to"):
-            asyncio.run(folder.save_snapshot(1, iter([b""])))
-        folder.close()
+            asyncio.run(directory.save_snapshot(1, iter([b""])))
+        directory.close()
         with pytest.raises(DiskError, match="No space left on device; free some space on this disk, then start"):
             opened(tmp_path / "data")
         remounted(tmp_path, "size=900k")
@@ -424,15 +428,15 @@ def test_a_file_size_limit(tmp_path: Path) -> None:
     code = f"""
 import asyncio, resource, signal
 from pathlib import Path
-from tests.impl.node.storage.folders import opened
+from tests.impl.node.storage.directories import opened
 from tests.impl.node.storage.test_data_dir import entry
 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
-folder = opened(Path({str(tmp_path)!r}))
+directory = opened(Path({str(tmp_path)!r}))
 resource.setrlimit(resource.RLIMIT_FSIZE, (5000, 5000))
 async def fill():
     for index in range(1, 20):
-        folder.append(entry(index, b"x" * 900))
-        await folder.sync()
+        directory.append(entry(index, b"x" * 900))
+        await directory.sync()
         print(index, flush=True)
 try:
     asyncio.run(fill())
@@ -449,11 +453,11 @@ except Exception as error:
 
 
 @pytest.mark.skipif(os.getuid() != 0, reason="only root can become another user")
-def test_a_folder_of_another_user() -> None:
-    with tempfile.TemporaryDirectory() as name:  # tmp_path lies in a folder that others may not even enter
+def test_a_directory_of_another_user() -> None:
+    with tempfile.TemporaryDirectory() as name:  # tmp_path lies in a directory that others may not even enter
         os.chmod(name, 0o755)
         code = f"""
-import os; from pathlib import Path; from tests.impl.node.storage.folders import opened
+import os; from pathlib import Path; from tests.impl.node.storage.directories import opened
 os.setgid(65534); os.setuid(65534)
 opened(Path({name!r}) / "data")
 """
@@ -461,177 +465,177 @@ opened(Path({name!r}) / "data")
     assert f"cannot create {name}/data: Permission denied; the server's user must own" in run.stderr
 
 
-def test_a_closed_folder_is_unusable(tmp_path: Path) -> None:
-    folder = opened(tmp_path)
-    folder.close()
-    folder.close()
+def test_a_closed_directory_is_unusable(tmp_path: Path) -> None:
+    directory = opened(tmp_path)
+    directory.close()
+    directory.close()
     with pytest.raises(DiskError, match=f"{tmp_path} is unusable since an earlier error: {tmp_path} was closed"):
-        folder.append(entry(1))
+        directory.append(entry(1))
     with pytest.raises(DiskError, match="was closed"):
-        asyncio.run(folder.sync())
+        asyncio.run(directory.sync())
 
 
 # Snapshots
 
 
-def snapshot_of(folder: DataDir, index: int, *chunks: bytes) -> bytes:
-    return asyncio.run(folder.save_snapshot(index, iter(chunks)))
+def snapshot_of(directory: DataDir, index: int, *chunks: bytes) -> bytes:
+    return asyncio.run(directory.save_snapshot(index, iter(chunks)))
 
 
-def files_of(folder: DataDir) -> list[str]:
-    return sorted(os.listdir(folder.path / "snapshots"))
+def files_of(directory: DataDir) -> list[str]:
+    return sorted(os.listdir(directory.path / "snapshots"))
 
 
-def test_a_snapshot(folder: DataDir) -> None:
-    name = snapshot_of(folder, 5, b"one", b"", b"two")
+def test_a_snapshot(directory: DataDir) -> None:
+    name = snapshot_of(directory, 5, b"one", b"", b"two")
     assert name == b"0000000000000005-25b6746d5172ed6352966a013d93ac846e1110d5a25e8f183b5931f4688842a1"
-    assert b"".join(folder.read_snapshot(name)) == b"onetwo"
-    assert files_of(folder) == [name.decode()]
+    assert b"".join(directory.read_snapshot(name)) == b"onetwo"
+    assert files_of(directory) == [name.decode()]
 
 
-def test_a_large_snapshot_is_returned_in_pieces(folder: DataDir) -> None:
+def test_a_large_snapshot_is_returned_in_pieces(directory: DataDir) -> None:
     content = os.urandom((5 << 20) + 17)
-    name = snapshot_of(folder, 1, content)
-    chunks = list(folder.read_snapshot(name))
+    name = snapshot_of(directory, 1, content)
+    chunks = list(directory.read_snapshot(name))
     assert b"".join(chunks) == content
     assert max(map(len, chunks)) <= 1 << 20
 
 
-def test_a_missing_snapshot(folder: DataDir) -> None:
+def test_a_missing_snapshot(directory: DataDir) -> None:
     with pytest.raises(MissingSnapshotError, match="there is no snapshot b'no'"):
-        folder.read_snapshot(b"no")
+        directory.read_snapshot(b"no")
 
 
-def test_no_data_of_a_damaged_snapshot_is_returned(folder: DataDir) -> None:
+def test_no_data_of_a_damaged_snapshot_is_returned(directory: DataDir) -> None:
     """Not even the first chunk, if only the end of the file is damaged."""
-    name = snapshot_of(folder, 1, b"x" * (3 << 20))
-    path = folder.path / "snapshots" / name.decode()
+    name = snapshot_of(directory, 1, b"x" * (3 << 20))
+    path = directory.path / "snapshots" / name.decode()
     path.write_bytes(path.read_bytes()[:-1])
     with pytest.raises(DiskError, match=f"{path} is damaged: the SHA-256 does not match its name"):
-        folder.read_snapshot(name)
+        directory.read_snapshot(name)
 
 
-def test_a_failed_snapshot_leaves_no_file(folder: DataDir) -> None:
+def test_a_failed_snapshot_leaves_no_file(directory: DataDir) -> None:
     def chunks() -> Iterator[bytes]:
         yield b"one"
         raise ValueError("no more")
 
     with pytest.raises(ValueError, match="no more"):
-        asyncio.run(folder.save_snapshot(1, chunks()))
-    assert files_of(folder) == []
+        asyncio.run(directory.save_snapshot(1, chunks()))
+    assert files_of(directory) == []
 
 
-def test_a_received_snapshot(folder: DataDir, tmp_path: Path) -> None:
+def test_a_received_snapshot(directory: DataDir, tmp_path: Path) -> None:
     other = opened(tmp_path / "other")
     name = snapshot_of(other, 3, b"one", b"two")
     other.close()
     for _ in range(2):
-        assert asyncio.run(folder.receive_snapshot(name, each(b"o", b"netwo"), b"".join)) == b"onetwo"
-        assert b"".join(folder.read_snapshot(name)) == b"onetwo"
-        assert files_of(folder) == [name.decode()]
+        assert asyncio.run(directory.receive_snapshot(name, each(b"o", b"netwo"), b"".join)) == b"onetwo"
+        assert b"".join(directory.read_snapshot(name)) == b"onetwo"
+        assert files_of(directory) == [name.decode()]
 
 
 @pytest.mark.parametrize(
     "name", [b"", b"../../etc/passwd", b"0" * 64, b"g" * 16 + b"-" + b"0" * 64, b"f" * 16 + b"-" + b"0" * 64]
 )
-def test_an_invalid_name_of_a_received_snapshot_is_refused(folder: DataDir, name: bytes) -> None:
+def test_an_invalid_name_of_a_received_snapshot_is_refused(directory: DataDir, name: bytes) -> None:
     with pytest.raises(MalformedInputError, match="invalid snapshot name"):
-        asyncio.run(folder.receive_snapshot(name, each(b"x"), list))
+        asyncio.run(directory.receive_snapshot(name, each(b"x"), list))
 
 
-def test_a_received_snapshot_with_a_wrong_checksum_is_refused(folder: DataDir) -> None:
-    """The folder remains usable."""
+def test_a_received_snapshot_with_a_wrong_checksum_is_refused(directory: DataDir) -> None:
+    """The directory remains usable."""
     with pytest.raises(MalformedInputError, match=r"expected snapshot .* received b'0000000000000001-2d71"):
-        asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x"), list))
-    folder.append(entry(1))
-    asyncio.run(folder.sync())
-    wait(folder)
-    assert files_of(folder) == []
+        asyncio.run(directory.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x"), list))
+    directory.append(entry(1))
+    asyncio.run(directory.sync())
+    wait(directory)
+    assert files_of(directory) == []
 
 
-def test_a_received_snapshot_that_cannot_be_loaded_is_not_stored(folder: DataDir) -> None:
+def test_a_received_snapshot_that_cannot_be_loaded_is_not_stored(directory: DataDir) -> None:
     content = b"garbage"
     name = b"%016x-%s" % (1, hashlib.sha256(content).hexdigest().encode())
     with pytest.raises(MalformedInputError, match="invalid snapshot"):
-        asyncio.run(folder.receive_snapshot(name, each(content), partial(load_replica, name)))
-    folder.append(entry(1))
-    asyncio.run(folder.sync())
-    wait(folder)
-    assert files_of(folder) == []
+        asyncio.run(directory.receive_snapshot(name, each(content), partial(load_replica, name)))
+    directory.append(entry(1))
+    asyncio.run(directory.sync())
+    wait(directory)
+    assert files_of(directory) == []
 
 
-def test_a_too_large_received_snapshot_is_refused(folder: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_too_large_received_snapshot_is_refused(directory: DataDir, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("raftimpl.node.storage.data_dir.MAX_SNAPSHOT_BYTES", 2)
     with pytest.raises(MalformedInputError, match="the snapshot is larger than 2 bytes"):
-        asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x", b"x", b"x"), list))
-    wait(folder)
-    assert files_of(folder) == []
+        asyncio.run(directory.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), each(b"x", b"x", b"x"), list))
+    wait(directory)
+    assert files_of(directory) == []
 
 
-def test_a_received_snapshot_that_ends_early(folder: DataDir) -> None:
+def test_a_received_snapshot_that_ends_early(directory: DataDir) -> None:
     async def broken() -> AsyncIterator[bytes]:
         yield b"x"
         raise EOFError("the connection is lost")
 
     with pytest.raises(EOFError):
-        asyncio.run(folder.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), broken(), list))
-    wait(folder)
-    assert files_of(folder) == []
+        asyncio.run(directory.receive_snapshot(b"%016x-%s" % (1, b"0" * 64), broken(), list))
+    wait(directory)
+    assert files_of(directory) == []
 
 
-def wait(folder: DataDir) -> None:
+def wait(directory: DataDir) -> None:
     """Wait for the work of other threads."""
-    folder._storing.shutdown()
-    folder._syncing.shutdown()
+    directory._storing.shutdown()
+    directory._syncing.shutdown()
 
 
-def cut(folder: DataDir, index: int, name: bytes) -> None:
+def cut(directory: DataDir, index: int, name: bytes) -> None:
     """Make a snapshot part of the durable state."""
-    folder.append(Persist(1, 0, index + 1, (), Snapshot(index, 1, name)))
-    asyncio.run(folder.sync())
+    directory.append(Persist(1, 0, index + 1, (), Snapshot(index, 1, name)))
+    asyncio.run(directory.sync())
 
 
 def test_discarding_removes_only_earlier_snapshots(tmp_path: Path) -> None:
-    folder = opened(tmp_path)
-    names = [snapshot_of(folder, index, b"%d" % index) for index in (1, 5, 9)]
-    cut(folder, 5, names[1])
-    folder.discard_before(names[1])
-    folder.close()
-    assert files_of(folder) == [names[1].decode(), names[2].decode()]
+    directory = opened(tmp_path)
+    names = [snapshot_of(directory, index, b"%d" % index) for index in (1, 5, 9)]
+    cut(directory, 5, names[1])
+    directory.discard_before(names[1])
+    directory.close()
+    assert files_of(directory) == [names[1].decode(), names[2].decode()]
     again = opened(tmp_path)
-    assert files_of(folder) == [names[1].decode()], "the later one was never part of the durable state"
+    assert files_of(directory) == [names[1].decode()], "the later one was never part of the durable state"
     assert again.durable.log.snapshot.content == names[1]
     again.close()
 
 
-def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(folder: DataDir) -> None:
+def test_a_snapshot_can_be_read_to_its_end_when_it_is_removed_meanwhile(directory: DataDir) -> None:
     """A slow follower may still be receiving it."""
-    old = snapshot_of(folder, 1, b"x" * (2 << 20))
-    new = snapshot_of(folder, 2, b"new")
-    chunks = folder.read_snapshot(old)
+    old = snapshot_of(directory, 1, b"x" * (2 << 20))
+    new = snapshot_of(directory, 2, b"new")
+    chunks = directory.read_snapshot(old)
     size = len(next(chunks))
-    cut(folder, 2, new)
-    folder.discard_before(new)
-    wait(folder)
-    assert files_of(folder) == [new.decode()]
+    cut(directory, 2, new)
+    directory.discard_before(new)
+    wait(directory)
+    assert files_of(directory) == [new.decode()]
     assert size + sum(map(len, chunks)) == 2 << 20
 
 
-def test_the_log_cannot_begin_with_a_missing_snapshot(folder: DataDir) -> None:
+def test_the_log_cannot_begin_with_a_missing_snapshot(directory: DataDir) -> None:
     with pytest.raises(InvariantViolationError, match="snapshot b'no' is not on disk"):
-        folder.append(Persist(1, 0, 2, (), Snapshot(1, 1, b"no")))
+        directory.append(Persist(1, 0, 2, (), Snapshot(1, 1, b"no")))
     with pytest.raises(DiskError, match="snapshot b'no' is not part of the durable state"):
-        folder.discard_before(b"no")
+        directory.discard_before(b"no")
 
 
 @pytest.mark.parametrize(
     ("is_removed", "text"), [(True, "is missing, but the log needs it"), (False, "is damaged: the SHA")]
 )
-def test_a_folder_without_its_snapshot_is_refused(tmp_path: Path, is_removed: bool, text: str) -> None:
-    folder = opened(tmp_path)
-    name = snapshot_of(folder, 1, b"state")
-    cut(folder, 1, name)
-    folder.close()
+def test_a_directory_without_its_snapshot_is_refused(tmp_path: Path, is_removed: bool, text: str) -> None:
+    directory = opened(tmp_path)
+    name = snapshot_of(directory, 1, b"state")
+    cut(directory, 1, name)
+    directory.close()
     path = tmp_path / "snapshots" / name.decode()
     if is_removed:
         path.unlink()
@@ -651,10 +655,10 @@ def test_temporary_files_are_removed(tmp_path: Path) -> None:
 
 def test_a_refusal_changes_nothing(tmp_path: Path) -> None:
     """So that the damage can be examined."""
-    folder = opened(tmp_path)
-    folder.append(entry(1))
-    asyncio.run(folder.sync())
-    folder.close()
+    directory = opened(tmp_path)
+    directory.append(entry(1))
+    asyncio.run(directory.sync())
+    directory.close()
     path = tmp_path / "wal" / "0001.wal"
     path.write_bytes(path.read_bytes()[:-1])
     before = contents(tmp_path)

@@ -50,13 +50,13 @@ def run_and_kill(path: Path, random: Random) -> int:
 
 
 def check(path: Path, promised: int, expected: Expected) -> None:
-    folder = opened(path)
-    assert folder.records >= promised
-    assert folder.durable == expected.after(folder.records)
-    snapshot = folder.durable.log.snapshot
+    directory = opened(path)
+    assert directory.records >= promised
+    assert directory.durable == expected.after(directory.records)
+    snapshot = directory.durable.log.snapshot
     if snapshot.last_included_index:
-        assert b"".join(folder.read_snapshot(snapshot.content)) == content_of(snapshot.last_included_index)
-    folder.close()
+        assert b"".join(directory.read_snapshot(snapshot.content)) == content_of(snapshot.last_included_index)
+    directory.close()
     assert sum(file.stat().st_size for file in path.rglob("*")) < 200_000
 
 
@@ -107,7 +107,7 @@ def test_kill_in_a_loop(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_new_folder_contains_the_expected_records(tmp_path: Path, seed: int) -> None:
-    """The first start begins with an empty folder."""
+def test_a_new_directory_contains_the_expected_records(tmp_path: Path, seed: int) -> None:
+    """The first start begins with an empty directory."""
     promised = run_and_kill(tmp_path / "data", Random(seed))
     check(tmp_path / "data", promised, Expected())

@@ -1,4 +1,4 @@
-"""Crash before each system call, with and without power failure: fsynced data is recovered, and the folder opens."""
+"""Crash before each system call, with and without power failure: fsynced data is recovered, and the directory opens."""
 
 import asyncio
 import contextlib
@@ -13,7 +13,7 @@ from raftimpl.core.types import Persist, Snapshot
 from raftimpl.node.errors import DiskError
 from raftimpl.node.storage.data_dir import DataDir
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
-from tests.impl.node.storage import folders
+from tests.impl.node.storage import directories
 from tests.impl.node.storage.writes import folded, next_write
 from tests.support.marks import thorough, thorough_except
 
@@ -21,7 +21,7 @@ PATH = Path("/data/server")
 
 
 def opened(system: MemoryFileSystem) -> DataDir:
-    return folders.opened(PATH, segment_bytes=900, system=system)
+    return directories.opened(PATH, segment_bytes=900, system=system)
 
 
 class Life:
@@ -36,62 +36,62 @@ class Life:
 
     async def live(self, system: MemoryFileSystem, rounds: int = 2) -> None:
         """Use all operations of a disk."""
-        folder = opened(system)
-        self.check(folder)
+        directory = opened(system)
+        self.check(directory)
         for _ in range(rounds):
-            await self.write(folder, 4)
-            await self.write(folder, 1)
-            await self.take_snapshot(folder)
-            await self.write(folder, 3)
-        await self.write(folder, 1)
-        self.append(folder)  # and never sync
+            await self.write(directory, 4)
+            await self.write(directory, 1)
+            await self.take_snapshot(directory)
+            await self.write(directory, 3)
+        await self.write(directory, 1)
+        self.append(directory)  # and never sync
         self.is_closing = True
-        folder.close()
+        directory.close()
 
-    def append(self, folder: DataDir, write: Persist | None = None) -> None:
+    def append(self, directory: DataDir, write: Persist | None = None) -> None:
         write = write or next_write(self.random, folded(self.writes), snapshots=False)
         self.writes.append(write)
-        assert folder.append(write) == len(self.writes)
+        assert directory.append(write) == len(self.writes)
 
-    async def write(self, folder: DataDir, count: int) -> None:
+    async def write(self, directory: DataDir, count: int) -> None:
         for _ in range(count):
-            self.append(folder)
-        await self.sync(folder)
+            self.append(directory)
+        await self.sync(directory)
 
-    async def sync(self, folder: DataDir) -> None:
-        await folder.sync()
+    async def sync(self, directory: DataDir) -> None:
+        await directory.sync()
         self.synced = len(self.writes)
 
-    async def take_snapshot(self, folder: DataDir) -> None:
+    async def take_snapshot(self, directory: DataDir) -> None:
         """Save a snapshot, receive it again, and compact the log."""
         state = folded(self.writes)
         index = self.random.randint(state.log.first_index, state.log.last_index + 3)
         content = [b"state machine ", b"%d" % index]
-        name = await folder.save_snapshot(index, iter(content))
-        await folder.receive_snapshot(name, each(content), list)
+        name = await directory.save_snapshot(index, iter(content))
+        await directory.receive_snapshot(name, each(content), list)
         first = max(state.log.last_index, index) + 1
         snapshot = Snapshot(index, state.current_term, name)
-        self.append(folder, Persist(state.current_term, state.voted_for, first, (), snapshot))
-        await self.sync(folder)
-        folder.discard_before(name)
-        await self.sync(folder)
+        self.append(directory, Persist(state.current_term, state.voted_for, first, (), snapshot))
+        await self.sync(directory)
+        directory.discard_before(name)
+        await self.sync(directory)
 
-    def check(self, folder: DataDir, is_glimpse: bool = False) -> None:
+    def check(self, directory: DataDir, is_glimpse: bool = False) -> None:
         """Compare the recovered state with the writes.
 
         Unless `is_glimpse`, the recovered records count as fsynced from now on.
         """
-        assert self.synced <= folder.records <= len(self.writes)
-        assert folder.durable == folded(self.writes[: folder.records])
-        assert folder.incarnation > self.incarnation
-        snapshot = folder.durable.log.snapshot
+        assert self.synced <= directory.records <= len(self.writes)
+        assert directory.durable == folded(self.writes[: directory.records])
+        assert directory.incarnation > self.incarnation
+        snapshot = directory.durable.log.snapshot
         if snapshot.last_included_index:
             expected = b"state machine %d" % snapshot.last_included_index
-            assert b"".join(folder.read_snapshot(snapshot.content)) == expected
+            assert b"".join(directory.read_snapshot(snapshot.content)) == expected
         if not is_glimpse:
-            self.writes = self.writes[: folder.records]
-            self.incarnation = folder.incarnation
-            self.synced = folder.records
+            self.writes = self.writes[: directory.records]
+            self.incarnation = directory.incarnation
+            self.synced = directory.records
 
 
 async def each(chunks: list[bytes]) -> AsyncIterator[bytes]:
@@ -121,9 +121,9 @@ def test_stop_before_every_system_call(part: int) -> None:
             life = Life()
             system = crashed(life, stop_at)
             if system is not None:
-                folder = opened(system.unplugged(Random(chance)) if chance else system.killed())
-                life.check(folder)
-                folder.close()
+                directory = opened(system.unplugged(Random(chance)) if chance else system.killed())
+                life.check(directory)
+                directory.close()
 
 
 @pytest.mark.parametrize("part", thorough_except(range(4), 1))
@@ -157,20 +157,20 @@ def test_error_in_every_system_call(part: int, number: int) -> None:
 
 def check_after_power_loss(life: Life, system: MemoryFileSystem) -> None:
     for chance in range(4):
-        folder = opened(system.unplugged(Random(chance)))
-        life.check(folder, is_glimpse=True)
-        folder.close()
+        directory = opened(system.unplugged(Random(chance)))
+        life.check(directory, is_glimpse=True)
+        directory.close()
 
 
 @pytest.mark.parametrize("seed", range(40))
 def test_crash_after_crash(seed: int) -> None:
-    """Crashes and power failures, also while the folder is opened and repaired."""
+    """Crashes and power failures, also while the directory is opened and repaired."""
     random = Random(seed)
     life = Life(seed)
     system = MemoryFileSystem()
     for _ in range(8):
         crashed(life, random.randrange(1, 160), system)
         system = system.killed() if random.random() < 0.5 else system.unplugged(random)
-    folder = opened(system)
-    life.check(folder)
-    folder.close()
+    directory = opened(system)
+    life.check(directory)
+    directory.close()

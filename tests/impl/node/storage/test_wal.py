@@ -16,7 +16,7 @@ from raftimpl.node.storage.wal import Identity, Replay, WriteAheadLog, create_lo
 from raftproof.torture.simulated.file_system import MemoryFileSystem, SimulatedCrash
 from tests.impl.node.storage.writes import folded, next_write, some_writes
 
-FOLDER = Path("/wal")
+DIRECTORY = Path("/wal")
 SYNCED = Path("/synced")
 IDENTITY = Identity(7, 1)
 
@@ -25,8 +25,8 @@ randoms = st.integers(0, 1 << 32).map(Random)
 
 def empty_log() -> MemoryFileSystem:
     system = MemoryFileSystem()
-    system.mkdir(str(FOLDER))
-    create_log(Files(system), FOLDER, SYNCED, IDENTITY)
+    system.mkdir(str(DIRECTORY))
+    create_log(Files(system), DIRECTORY, SYNCED, IDENTITY)
     return system
 
 
@@ -34,7 +34,7 @@ class Opened(WriteAheadLog):
     """An open and repaired log."""
 
     def __init__(self, system: MemoryFileSystem, segment_bytes: int) -> None:
-        super().__init__(Files(system), FOLDER, SYNCED, IDENTITY)
+        super().__init__(Files(system), DIRECTORY, SYNCED, IDENTITY)
         self.segment_bytes = segment_bytes
         self.repaired = self.repair()
 
@@ -212,9 +212,9 @@ def test_damage_before_a_later_batch_is_refused_with_an_old_synced_position() ->
 def three_segments(identity: Identity = IDENTITY, command: bytes = b"x") -> MemoryFileSystem:
     """Return a log with three segments of two batches each."""
     system = MemoryFileSystem()
-    system.mkdir(str(FOLDER))
-    create_log(Files(system), FOLDER, SYNCED, identity)
-    log = WriteAheadLog(Files(system), FOLDER, SYNCED, identity)
+    system.mkdir(str(DIRECTORY))
+    create_log(Files(system), DIRECTORY, SYNCED, identity)
+    log = WriteAheadLog(Files(system), DIRECTORY, SYNCED, identity)
     log.segment_bytes = 340
     log.repair()
     for index in range(1, 7):
@@ -275,7 +275,7 @@ def test_the_error_for_a_segment_after_the_synced_position(size: int | None, rea
         DiskError, match=f"/wal/0004.wal is damaged at offset 0, or does not belong there: {reason}"
     ) as refusal:
         opened(system.killed())
-    assert "up to segment 3. If it was copied there by mistake, move it out of the folder." in str(refusal.value)
+    assert "up to segment 3. If it was copied there by mistake, move it out of the directory." in str(refusal.value)
     assert "This data was fsynced" not in str(refusal.value)
     system.remove("/wal/0004.wal")
     assert opened(system.killed()).recovered.segments[-1].number == 3
@@ -368,7 +368,7 @@ def test_the_error_for_lost_state_warns_against_a_restart() -> None:
     text = str(damaged(Path("/wal/0002.wal"), 17, "the checksum does not match"))
     assert text.startswith("/wal/0002.wal is damaged at offset 17: the checksum does not match. This data was fsynced")
     for words in (
-        "truncated, empty or older data folder",
+        "truncated, empty or older data directory",
         "acknowledged writes could be lost",
         "leave this server off",
     ):

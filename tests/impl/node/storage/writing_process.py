@@ -1,4 +1,4 @@
-"""A process that writes to a data folder until it is killed, and prints the number of fsynced records.
+"""A process that writes to a data directory until it is killed, and prints the number of fsynced records.
 
 Each record depends only on the previous ones, so that the test can compute the expected content.
 """
@@ -13,12 +13,12 @@ from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState, Persist, Snapshot
 from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.snapshots import snapshot_name
-from tests.impl.node.storage import folders
+from tests.impl.node.storage import directories
 from tests.impl.node.storage.writes import next_write
 
 
 def opened(path: Path) -> DataDir:
-    return folders.opened(path, segment_bytes=20_000)
+    return directories.opened(path, segment_bytes=20_000)
 
 
 def content_of(index: int) -> bytes:
@@ -37,22 +37,22 @@ def write_number(number: int, state: DurableState) -> Persist:
 
 
 async def write_until_killed(path: Path) -> None:
-    folder = opened(path)
-    state = folder.durable
-    random = Random(folder.incarnation)
-    print(folder.records, flush=True)
+    directory = opened(path)
+    state = directory.durable
+    random = Random(directory.incarnation)
+    print(directory.records, flush=True)
     while True:
         for _ in range(random.randrange(1, 8)):
-            write = write_number(folder.records + 1, state)
+            write = write_number(directory.records + 1, state)
             if write.snapshot is not None:
                 index = write.snapshot.last_included_index
-                await folder.save_snapshot(index, iter([content_of(index)]))
-            folder.append(write)
+                await directory.save_snapshot(index, iter([content_of(index)]))
+            directory.append(write)
             state = persisted(state, write)
-        await folder.sync()
-        print(folder.records, flush=True)
-        if folder.durable.log.snapshot != state.log.snapshot:
-            folder.discard_before(state.log.snapshot.content)
+        await directory.sync()
+        print(directory.records, flush=True)
+        if directory.durable.log.snapshot != state.log.snapshot:
+            directory.discard_before(state.log.snapshot.content)
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ from raftimpl.store.machine import StoreMachine
 from raftimpl.store.requests import Put
 from raftproof.torture.processes.ports import free_ports
 from tests.impl.node.replicas import encode_batch, new_replica
-from tests.impl.node.storage.folders import roster_of
+from tests.impl.node.storage.directories import membership_view_of
 
 T = TypeVar("T")
 
@@ -144,7 +144,7 @@ async def pair(
     try:
         for peer in peers:
             peer.transport.start(peer)
-            peer.transport.set_roster(roster_of(peer.dialer.own))
+            peer.transport.set_membership_view(membership_view_of(peer.dialer.own))
         yield first, second
     finally:
         for peer in peers:
@@ -403,7 +403,7 @@ async def test_servers_do_not_exchange_messages_if_one_has_lost_state() -> None:
         async with asyncio.timeout(10):
             while not first.distrusted_by:
                 await asyncio.sleep(0.01)
-        assert first.distrusted_by[1].startswith("s2 has seen s1 with another data folder, or with a newer state")
+        assert first.distrusted_by[1].startswith("s2 has seen s1 with another data directory, or with a newer state")
         assert second.distrusted_by == {}
         for _ in range(100):
             first.transport.send(1, RequestVote(1, 0, 0), 7)
@@ -411,7 +411,7 @@ async def test_servers_do_not_exchange_messages_if_one_has_lost_state() -> None:
             await asyncio.sleep(0.01)
         assert second.received.empty()
         assert first.received.qsize() < 100, "it must not accept messages any more"
-        with pytest.raises(PeerError, match="s2 does not trust the data folder of s1, so s1 does not listen to s2"):
+        with pytest.raises(PeerError, match="s2 does not trust the data directory of s1, so s1 does not listen to s2"):
             await second.dialer.dial(0)
         second.storage.needed_epoch = 1
         assert await sent_until_received(first, second, RequestVote(2, 0, 0))

@@ -102,18 +102,18 @@ def test_the_error_for_a_wrong_certificate_contains_its_names(
     assert str(refused.value) == f"the certificate is for {names}; expected {host} or s2"
 
 
-def signed(folder: Path, name: str, names: str) -> TlsFiles:
-    """Return the files of a certificate for these names, signed by the authority in a folder."""
+def signed(directory: Path, name: str, names: str) -> TlsFiles:
+    """Return the files of a certificate for these names, signed by the authority in a directory."""
 
     def make(*arguments: str) -> None:
-        subprocess.run(["openssl", *arguments], cwd=folder, check=True, capture_output=True)
+        subprocess.run(["openssl", *arguments], cwd=directory, check=True, capture_output=True)
 
     make("req", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key",
          "-out", f"{name}.csr", "-subj", f"/CN={name}")  # fmt: skip
-    (folder / "names").write_text(f"subjectAltName={names}\n")
+    (directory / "names").write_text(f"subjectAltName={names}\n")
     make("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial", "-days", "2",
          "-out", f"{name}.crt", "-extfile", "names")  # fmt: skip
-    return TlsFiles(*(folder / file for file in (f"{name}.crt", f"{name}.key", "ca.crt")))
+    return TlsFiles(*(directory / file for file in (f"{name}.crt", f"{name}.key", "ca.crt")))
 
 
 def test_a_certificate_for_another_host_is_refused(certificates: Path) -> None:

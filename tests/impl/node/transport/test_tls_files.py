@@ -13,15 +13,15 @@ from raftproof.cli.main import main
 
 
 @pytest.fixture(scope="module")
-def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+def directory(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """Make certificates of two servers, the second one's out of date, and invalid files."""
     openssl = shutil.which("openssl")
     if openssl is None:
         pytest.skip("openssl is not installed")
-    folder = tmp_path_factory.mktemp("certificates")
+    directory = tmp_path_factory.mktemp("certificates")
 
     def make(*arguments: str) -> None:
-        subprocess.run([openssl, *arguments], cwd=folder, check=True, capture_output=True)
+        subprocess.run([openssl, *arguments], cwd=directory, check=True, capture_output=True)
 
     ec = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
     make("req", "-x509", *ec, "-keyout", "ca.key", "-out", "ca.crt", "-days", "2", "-subj", "/CN=ca")
@@ -30,9 +30,9 @@ def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
         make("x509", "-req", "-in", f"{name}.csr", "-CA", "ca.crt", "-CAkey", "ca.key", "-CAcreateserial",
              "-days", days, "-out", f"{name}.crt")  # fmt: skip
     make("ec", "-aes256", "-passout", "pass:secret", "-in", "server.key", "-out", "locked.key")
-    (folder / "empty").touch()
-    (folder / "text").write_text("nothing of the kind\n")
-    return folder
+    (directory / "empty").touch()
+    (directory / "text").write_text("nothing of the kind\n")
+    return directory
 
 
 BAD_FILES: list[tuple[str, str, str, str, str]] = [
@@ -49,7 +49,7 @@ BAD_FILES: list[tuple[str, str, str, str, str]] = [
 
 @pytest.mark.parametrize(("prefix", "cert", "key", "trusted_ca", "text"), BAD_FILES)
 def test_the_error_for_unusable_tls_files_contains_the_option(
-    folder: Path,
+    directory: Path,
     tmp_path: Path,
     capfd: pytest.CaptureFixture[str],
     prefix: str,
@@ -61,37 +61,37 @@ def test_the_error_for_unusable_tls_files_contains_the_option(
     whose = "peer" if prefix else "client"
     arguments = ["--data-dir", str(tmp_path / "data"), f"--listen-{whose}-urls", "https://127.0.0.1:1"]
     for option, name in (("cert", cert), ("key", key), ("trusted-ca", trusted_ca)):
-        arguments += [f"--{prefix}{option}-file", str(folder / name)] if name else []
+        arguments += [f"--{prefix}{option}-file", str(directory / name)] if name else []
     assert main(["serve", *arguments]) == 2
     [line] = capfd.readouterr().err.splitlines()
-    assert json.loads(line)["msg"].startswith(text.format(folder, folder))
+    assert json.loads(line)["msg"].startswith(text.format(directory, directory))
     assert not (tmp_path / "data").exists()
 
 
-def test_the_error_for_an_unreadable_file_contains_its_name(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_error_for_an_unreadable_file_contains_its_name(directory: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def refuse(path: Path) -> bytes:
         raise PermissionError(13, "Permission denied", str(path))
 
     monkeypatch.setattr(Path, "read_bytes", refuse)
-    with pytest.raises(tls.ConfigurationError, match=f"--peer-cert-file {folder}/server.crt: Permission denied"):
-        configured(folder, "server").check_tls_files()
+    with pytest.raises(tls.ConfigurationError, match=f"--peer-cert-file {directory}/server.crt: Permission denied"):
+        configured(directory, "server").check_tls_files()
 
 
-def test_an_expired_certificate_causes_a_warning(folder: Path, capfd: pytest.CaptureFixture[str]) -> None:
-    cert = str(folder / "old.crt")
-    key = str(folder / "old.key")
+def test_an_expired_certificate_causes_a_warning(directory: Path, capfd: pytest.CaptureFixture[str]) -> None:
+    cert = str(directory / "old.crt")
+    key = str(directory / "old.key")
     tls_options = ["--cert-file", cert, "--key-file", key, "--listen-client-urls", "https://127.0.0.1:1"]
     assert main(["serve", *tls_options, "--data-dir", "/proc/x"]) == 2
     warning, error = map(json.loads, capfd.readouterr().err.splitlines())
     assert warning["level"] == "warning"
     assert warning["msg"] == (f"--cert-file {cert}: the certificate has expired, so clients may refuse to connect")
     assert "/proc/x" in error["msg"]
-    assert configured(folder, "server").check_tls_files() == []
+    assert configured(directory, "server").check_tls_files() == []
 
 
-def configured(folder: Path, name: str) -> ServerConfiguration:
+def configured(directory: Path, name: str) -> ServerConfiguration:
     """Return the configuration of a server with this peer certificate."""
-    cert = str(folder / f"{name}.crt")
-    key = str(folder / f"{name}.key")
+    cert = str(directory / f"{name}.crt")
+    key = str(directory / f"{name}.key")
     given = {"peer-cert-file": cert, "peer-key-file": key, "listen-peer-urls": "https://127.0.0.1:1"}
     return configuration_of(options_of(given, "the options"))

@@ -15,13 +15,13 @@ from raftimpl.steps import Steps
 from raftproof.conformance.exploration.dumps import differing_fields
 from raftproof.conformance.kit.dump import Dumper
 from raftproof.errors import UsageError
-from raftproof.torture.checks import Finding
+from raftproof.torture.checks import TortureViolation
 
 COUNT_BYTES = 8
 MAX_SHOWN_CHARACTERS = 200
 
 
-class Outcome(NamedTuple):
+class CommandOutcome(NamedTuple):
     """A command, encoded and in words; its result and the state after it, both as JSON. The first has no command."""
 
     command: bytes
@@ -42,19 +42,19 @@ def class_attributes(machine: object, dumper: Dumper) -> dict[str, bytes]:
     return attributes
 
 
-class Ledger:
-    """The outcome of each command, as the first copy to apply it has seen it. `finding` is the first deviation."""
+class ReplicaChecker:
+    """The outcome of each command, as the first copy to apply it has seen it. `violation` is the first deviation."""
 
     def __init__(self, new_machine: NewMachine, left_out: Collection[str], invariant: Callable[[Any], object]) -> None:
         self.new_machine = new_machine
-        self.finding: Finding | None = None
+        self.violation: TortureViolation | None = None
         self.found_after: int | None = None
         self.restores = 0
         self._dumper = Dumper(left_out)
         self._invariant = invariant
         machine = Replica(new_machine).machine
         self._class_attributes = class_attributes(machine, self._dumper)
-        self.outcomes = [Outcome(b"", "the start", b"null", self.dump(machine))]
+        self.outcomes = [CommandOutcome(b"", "the start", b"null", self.dump(machine))]
 
     def dump(self, value: object) -> bytes:
         try:
@@ -64,12 +64,12 @@ class Ledger:
 
     def report(self, check: str, count: int, text: str) -> None:
         """Note a deviation after `count` commands."""
-        if self.finding is None:
+        if self.violation is None:
             self.found_after = count
             where = f"command {count}, {self.outcomes[count].text}" if count else "the start"
-            self.finding = Finding(check, f"after {where}: {text}")
+            self.violation = TortureViolation(check, f"after {where}: {text}")
 
-    def on_applied(self, count: int, outcome: Outcome, copy: Replica) -> None:
+    def on_applied(self, count: int, outcome: CommandOutcome, copy: Replica) -> None:
         if count == len(self.outcomes):
             self.outcomes.append(outcome)
             self._check_class(count, copy.machine)
@@ -77,7 +77,7 @@ class Ledger:
             self._check_snapshot(count, copy)
         self.compare_outcome(count, outcome, "another copy")
 
-    def compare_outcome(self, count: int, outcome: Outcome, where: str) -> None:
+    def compare_outcome(self, count: int, outcome: CommandOutcome, where: str) -> None:
         first = self.outcomes[count]
         if outcome.command != first.command:
             self.report("cluster", count, f"{where} has applied {outcome.text}; that is a bug of the node")
@@ -121,31 +121,31 @@ def difference(what: str, first: bytes, other: bytes, where: str) -> str:
 
 
 class ObservedMachine:
-    """A `SteppedMachine` that counts the commands of another one, and shows each outcome to a ledger."""
+    """A `SteppedMachine` that counts the commands of another one, and shows each outcome to a checker."""
 
     skips_invalid_commands = False
     size = 0
 
-    def __init__(self, ledger: Ledger) -> None:
+    def __init__(self, checker: ReplicaChecker) -> None:
         self.count = 0
-        self._ledger = ledger
-        self._copy = Replica(ledger.new_machine)
+        self._checker = checker
+        self._copy = Replica(checker.new_machine)
         self.command_type = self._copy.stepped.command_type
-        ledger.compare(0, ledger.dump(self._copy.machine), "nondeterministic start", "another new instance")
+        checker.compare(0, checker.dump(self._copy.machine), "nondeterministic start", "another new instance")
 
-    def outcome_of(self, command: object, is_awaited: bool = True) -> Steps[Outcome]:
+    def outcome_of(self, command: object, is_awaited: bool = True) -> Steps[CommandOutcome]:
         encoded = ENCODER.encode(command)  # first, because the machine may change the command
         text = repr(command)[:MAX_SHOWN_CHARACTERS]
         result = yield from self._copy.stepped.apply_in_steps(command, is_awaited)
-        dumped_result = self._ledger.dump(result)
+        dumped_result = self._checker.dump(result)
         yield from self._copy.stepped.tidy_in_steps() or ()
         self.count += 1
-        return Outcome(encoded, text, dumped_result, self._ledger.dump(self._copy.machine))
+        return CommandOutcome(encoded, text, dumped_result, self._checker.dump(self._copy.machine))
 
     def apply_in_steps(self, command: object, is_awaited: bool) -> Steps[int]:
         """Return the number of commands so far."""
         outcome = yield from self.outcome_of(command)
-        self._ledger.on_applied(self.count, outcome, self._copy)
+        self._checker.on_applied(self.count, outcome, self._copy)
         return self.count
 
     def tidy_in_steps(self) -> None:
@@ -158,6 +158,6 @@ class ObservedMachine:
         whole = b"".join(pieces)
         self.count = int.from_bytes(whole[:COUNT_BYTES])
         self._copy.stepped.restore_from_pieces([whole[COUNT_BYTES:]])
-        self._ledger.restores += 1
-        state = self._ledger.dump(self._copy.machine)
-        self._ledger.compare(self.count, state, "incomplete snapshot", "a node that has restored a snapshot")
+        self._checker.restores += 1
+        state = self._checker.dump(self._copy.machine)
+        self._checker.compare(self.count, state, "incomplete snapshot", "a node that has restored a snapshot")

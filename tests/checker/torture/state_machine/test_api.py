@@ -16,7 +16,7 @@ import pytest
 from examples.job_queue import JobQueue
 
 from raftproof.errors import UsageError
-from raftproof.torture.machines import torture_machine
+from raftproof.torture.state_machine import torture_machine
 
 COMMANDS = ["wash", "cook", "iron", "shop", "sweep", None, None]
 
@@ -207,8 +207,8 @@ FAULTS = {
 def test_a_fault_is_found(machine: type) -> None:
     result = torture_machine(machine, COMMANDS)
     check, text = FAULTS[machine]
-    assert result.finding is not None
-    assert (result.verdict, result.finding.check) == ("violated", check), str(result)
+    assert result.violation is not None
+    assert (result.verdict, result.violation.check) == ("violated", check), str(result)
     assert text in str(result)
 
 

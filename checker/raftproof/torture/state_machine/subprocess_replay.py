@@ -16,8 +16,8 @@ import time_machine
 from raftimpl.node.replica import NewMachine
 from raftimpl.steps import result_of
 from raftproof.errors import UsageError
-from raftproof.torture.checks import Finding
-from raftproof.torture.machines.ledger import Ledger, ObservedMachine, Outcome
+from raftproof.torture.checks import TortureViolation
+from raftproof.torture.state_machine.replica_checker import CommandOutcome, ObservedMachine, ReplicaChecker
 
 WHERE = "another process, which has a later date and another order of sets"
 
@@ -37,20 +37,20 @@ def pickled(new_machine: NewMachine) -> bytes:
         ) from None
 
 
-def repeat_elsewhere(machine: bytes, left_out: Collection[str], ledger: Ledger) -> None:
-    """Let another process repeat the commands of a ledger, which gets its first deviation."""
+def replay_in_subprocess(machine: bytes, left_out: Collection[str], checker: ReplicaChecker) -> None:
+    """Let another process repeat the commands of a checker, which gets its first deviation."""
     hash_seed = "2" if os.environ.get("PYTHONHASHSEED") == "1" else "1"
     environment = {**os.environ, "PYTHONHASHSEED": hash_seed, "PYTHONPATH": os.pathsep.join(sys.path), "TZ": "FAR-13"}
-    task = pickle.dumps((machine, list(left_out), ledger.outcomes))
+    task = pickle.dumps((machine, list(left_out), checker.outcomes))
     done = subprocess.run([sys.executable, "-m", __name__], input=task, env=environment, capture_output=True)
     if done.returncode:
         last_line = done.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-        ledger.finding = Finding("other process", f"it has failed: {last_line}", is_inconclusive=True)
+        checker.violation = TortureViolation("other process", f"it has failed: {last_line}", is_inconclusive=True)
     else:
-        ledger.finding, ledger.found_after = pickle.loads(done.stdout)
+        checker.violation, checker.found_after = pickle.loads(done.stdout)
 
 
-def repeated(first: Outcome, copy: ObservedMachine, is_awaited: bool) -> Outcome:
+def repeated(first: CommandOutcome, copy: ObservedMachine, is_awaited: bool) -> CommandOutcome:
     return result_of(copy.outcome_of(msgspec.msgpack.decode(first.command, type=copy.command_type), is_awaited))
 
 
@@ -59,18 +59,18 @@ def main() -> None:
     sys.stdout = sys.stderr  # the machine may print
     machine, left_out, outcomes = pickle.load(sys.stdin.buffer)
     time_machine.travel(CLOCK_AHEAD).start()
-    ledger = Ledger(pickle.loads(machine), left_out, lambda _: True)
-    copy = ObservedMachine(ledger)
-    unasked = ObservedMachine(ledger)
-    (start,) = ledger.outcomes
-    ledger.outcomes = outcomes
-    ledger.compare(0, start.state, "nondeterministic start", WHERE)
+    checker = ReplicaChecker(pickle.loads(machine), left_out, lambda _: True)
+    copy = ObservedMachine(checker)
+    unasked = ObservedMachine(checker)
+    (start,) = checker.outcomes
+    checker.outcomes = outcomes
+    checker.compare(0, start.state, "nondeterministic start", WHERE)
     for first in outcomes[1:]:
-        if ledger.finding is None:
-            ledger.compare_outcome(copy.count + 1, repeated(first, copy, is_awaited=True), WHERE)
+        if checker.violation is None:
+            checker.compare_outcome(copy.count + 1, repeated(first, copy, is_awaited=True), WHERE)
             state = repeated(first, unasked, is_awaited=False).state
-            ledger.compare(copy.count, state, "nondeterministic apply", "a copy whose results nobody awaits")
-    answer.write(pickle.dumps((ledger.finding, ledger.found_after)))
+            checker.compare(copy.count, state, "nondeterministic apply", "a copy whose results nobody awaits")
+    answer.write(pickle.dumps((checker.violation, checker.found_after)))
 
 
 if __name__ == "__main__":

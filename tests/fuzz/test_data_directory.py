@@ -1,4 +1,4 @@
-"""Small files and snapshots of a data folder: damaged ones are refused, or have no effect."""
+"""Small files and snapshots of a data directory: damaged ones are refused, or have no effect."""
 
 from pathlib import Path
 
@@ -8,25 +8,25 @@ from raftimpl.node.storage.data_dir import DataDir
 from raftimpl.node.storage.files import Files
 from raftimpl.node.storage.snapshots import Snapshots
 from raftproof.torture.simulated.file_system import MemoryFileSystem
-from tests.impl.node.storage import folders
+from tests.impl.node.storage import directories
 from tests.support.fuzzing import fuzz
 
 PATH = Path("/data")
 
 
 def opened(system: MemoryFileSystem) -> DataDir:
-    return folders.opened(PATH, system=system)
+    return directories.opened(PATH, system=system)
 
 
 def example() -> MemoryFileSystem:
-    """Return a folder whose log begins with a snapshot, and goes on."""
+    """Return a directory whose log begins with a snapshot, and goes on."""
     system = MemoryFileSystem()
-    folder = opened(system)
+    directory = opened(system)
     name = Snapshots(Files(system), PATH / "snapshots").save(3, iter([b"state" * 100]))
-    folder._snapshots.names.add(name)
-    folder.append(Persist(2, 1, 4, (Entry(2, b"x"),), Snapshot(3, 1, name)))
-    folder._log.write(folder._log.take_batch())
-    folder.close()
+    directory._snapshots.names.add(name)
+    directory.append(Persist(2, 1, 4, (Entry(2, b"x"),), Snapshot(3, 1, name)))
+    directory._log.write(directory._log.take_batch())
+    directory.close()
     return system
 
 
@@ -39,14 +39,14 @@ def test_damage() -> None:
     contents = {name: system.content(str(PATH / name)) for name in names}
 
     def read(data: bytes) -> None:
-        """Open the folder with one file changed: `data` is its name, a zero, and its content."""
+        """Open the directory with one file changed: `data` is its name, a zero, and its content."""
         for name, content in contents.items():
             system.put(str(PATH / name), content)
         name, _, content = data.partition(b"\0")
         if name.decode("latin-1") in contents:
             system.put(str(PATH / name.decode()), content)
-            folder = opened(system)
-            folder.close()
-            assert folder.durable == expected.durable
+            directory = opened(system)
+            directory.close()
+            assert directory.durable == expected.durable
 
     fuzz(read, [name.encode() + b"\0" + content for name, content in contents.items()], (DiskError,))

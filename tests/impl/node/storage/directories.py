@@ -1,9 +1,9 @@
-"""Data folders for tests."""
+"""Data directories for tests."""
 
 from pathlib import Path
 
 from raftimpl.core.types import Configuration
-from raftimpl.node.membership import Roster
+from raftimpl.node.membership import MembershipView
 from raftimpl.node.records import Member
 from raftimpl.node.storage.data_dir import DataDir, Members
 from raftimpl.node.storage.files import SYSTEM_CALLS, SystemCalls
@@ -17,12 +17,12 @@ def members(cluster: int = 7, member: int = 1) -> Members:
 def opened(
     path: Path, cluster: int = 7, member: int = 1, system: SystemCalls = SYSTEM_CALLS, segment_bytes: int = 16 << 20
 ) -> DataDir:
-    folder = DataDir.create_or_open(path, members(cluster, member), system)
-    folder._log.segment_bytes = segment_bytes
-    return folder
+    directory = DataDir.create_or_open(path, members(cluster, member), system)
+    directory._log.segment_bytes = segment_bytes
+    return directory
 
 
-def roster_of(own: Members) -> Roster:
-    """Return the roster of a founder."""
+def membership_view_of(own: Members) -> MembershipView:
+    """Return the membership view of an initial member."""
     members = {member.number: member for member in own.servers}
-    return Roster(own.number, Configuration(frozenset(members)), members)
+    return MembershipView(own.number, Configuration(frozenset(members)), members)

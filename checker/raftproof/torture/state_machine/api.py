@@ -11,12 +11,12 @@ from typing import Any
 from raftimpl.core.raft import MAX_SERVERS
 from raftimpl.node import ConfigurationError
 from raftproof.errors import UsageError
-from raftproof.torture.checks import Finding
-from raftproof.torture.machines.cluster import MachineCluster
-from raftproof.torture.machines.elsewhere import pickled, repeat_elsewhere
-from raftproof.torture.machines.ledger import Ledger
+from raftproof.torture.checks import TortureViolation
 from raftproof.torture.simulated import virtual_time
 from raftproof.torture.simulated.server import logging_to
+from raftproof.torture.state_machine.cluster import MachineCluster
+from raftproof.torture.state_machine.replica_checker import ReplicaChecker
+from raftproof.torture.state_machine.subprocess_replay import pickled, replay_in_subprocess
 from raftproof.verdict import Verdict
 from raftproof.wording import counted
 
@@ -28,13 +28,13 @@ class MachineResult:
     """The result of `torture_machine`. Its text is the report.
 
     Attributes:
-        finding: The first fault of the machine, if any. Its `check` is the kind, such as "incomplete snapshot".
-        seed: That of the last run, which is the one with the finding.
-        commands: The commands before the finding, and its own, in words.
+        violation: The first fault of the machine, if any. Its `check` is the kind, such as "incomplete snapshot".
+        seed: That of the last run, which is the one with the violation.
+        commands: The commands before the violation, and its own, in words.
         counts: The runs, and their commands, faults, crashes and restored snapshots.
     """
 
-    finding: Finding | None
+    violation: TortureViolation | None
     seed: int
     commands: Sequence[str]
     counts: Counter[str]
@@ -42,19 +42,19 @@ class MachineResult:
     @property
     def verdict(self) -> Verdict:
         """ "violated", "not violated", or "inconclusive" if a check could not run."""
-        if self.finding is None:
+        if self.violation is None:
             return "not violated"
-        return "inconclusive" if self.finding.is_inconclusive else "violated"
+        return "inconclusive" if self.violation.is_inconclusive else "violated"
 
     def __str__(self) -> str:
-        figures = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
-        if self.finding is None:
-            return f"NOT VIOLATED: all copies of the machine agree in {figures}"
+        statistics = ", ".join(f"{count:,} {name}" for name, count in self.counts.items())
+        if self.violation is None:
+            return f"NOT VIOLATED: all copies of the machine agree in {statistics}"
         numbered = list(enumerate(self.commands, 1))[-SHOWN_COMMANDS:]
         return "\n".join(
             [
-                f"{self.verdict.upper()}: {self.finding.check}, with seed={self.seed}",
-                f"  {self.finding.text}",
+                f"{self.verdict.upper()}: {self.violation.check}, with seed={self.seed}",
+                f"  {self.violation.text}",
                 *([f"  the last of {counted(len(self.commands), 'command')}:"] if numbered else []),
                 *(f"    {number}: {text}" for number, text in numbered),
             ]
@@ -88,7 +88,7 @@ def torture_machine(
         other_process: Whether to repeat the commands in another process, which must import `machine`.
 
     Returns:
-        The result, with the first finding.
+        The result, with the first violation.
 
     Raises:
         UsageError: An argument or a command is invalid, or the state of the machine cannot be read.
@@ -100,25 +100,25 @@ def torture_machine(
     counts: Counter[str] = Counter()
     for each in range(seed, seed + runs):
         try:
-            ledger = Ledger(machine, left_out, invariant)
+            checker = ReplicaChecker(machine, left_out, invariant)
         except ConfigurationError as error:
             raise UsageError(str(error)) from None
-        finding = virtual_time.run(simulate(ledger, new_command, servers, each, counts))
-        if finding is None and importable:
-            repeat_elsewhere(importable, left_out, ledger)
-            finding = ledger.finding
-        if finding:
-            texts = [outcome.text for outcome in ledger.outcomes[1:]]
-            return MachineResult(finding, each, texts[: ledger.found_after], counts)
+        violation = virtual_time.run(simulate(checker, new_command, servers, each, counts))
+        if violation is None and importable:
+            replay_in_subprocess(importable, left_out, checker)
+            violation = checker.violation
+        if violation:
+            texts = [outcome.text for outcome in checker.outcomes[1:]]
+            return MachineResult(violation, each, texts[: checker.found_after], counts)
     return MachineResult(None, each, (), counts)
 
 
 async def simulate(
-    ledger: Ledger, new_command: Callable[[Random], Any], servers: int, seed: int, counts: Counter[str]
-) -> Finding | None:
+    checker: ReplicaChecker, new_command: Callable[[Random], Any], servers: int, seed: int, counts: Counter[str]
+) -> TortureViolation | None:
     with logging_to(Path(os.devnull)):
-        cluster = MachineCluster(ledger, new_command, servers, str(seed))
-        finding = await cluster.run()
-    counts.update(runs=1, commands=len(ledger.outcomes) - 1, faults=cluster.counts["faults"])
-    counts.update({"crashes": cluster.counts["crashes"], "restored snapshots": ledger.restores})
-    return finding
+        cluster = MachineCluster(checker, new_command, servers, str(seed))
+        violation = await cluster.run()
+    counts.update(runs=1, commands=len(checker.outcomes) - 1, faults=cluster.counts["faults"])
+    counts.update({"crashes": cluster.counts["crashes"], "restored snapshots": checker.restores})
+    return violation

@@ -12,13 +12,13 @@ from raftimpl.node import Node, Reason, RequestFailedError, RequestRefusedError,
 from raftimpl.node.api import Parts
 from raftimpl.node.bootstrap import configuration_for
 from raftproof.errors import UsageError
-from raftproof.torture.checks import Finding, poll_until_gone
-from raftproof.torture.machines.ledger import Ledger, ObservedMachine
+from raftproof.torture.checks import TortureViolation, poll_until_gone
 from raftproof.torture.nemesis import Fault, schedule
 from raftproof.torture.simulated.disk import MAX_SYNC_S, ProcessSystem
 from raftproof.torture.simulated.faults import FAULT_KINDS
 from raftproof.torture.simulated.network import SimulatedTransport, VirtualListener, VirtualNetwork
 from raftproof.torture.simulated.server import LIMITS, TIMING, VirtualHost
+from raftproof.torture.state_machine.replica_checker import ObservedMachine, ReplicaChecker
 
 KINDS = {
     name: FAULT_KINDS[name]
@@ -42,16 +42,18 @@ class NodeHost(VirtualHost):
 
     node: Node[ObservedMachine]
 
-    def __init__(self, name: str, peers: Mapping[str, str], ledger: Ledger, network: VirtualNetwork, seed: str) -> None:
+    def __init__(
+        self, name: str, peers: Mapping[str, str], checker: ReplicaChecker, network: VirtualNetwork, seed: str
+    ) -> None:
         super().__init__(name, name, network, seed)
         self._peers = peers
-        self._ledger = ledger
+        self._checker = checker
 
     async def serve(self, system: ProcessSystem) -> None:
         configuration = configuration_for(self.name, self._peers, Path("/data"), system=system)
         configuration = configuration._replace(timing=TIMING, limits=LIMITS)
         parts = Parts(transport=SimulatedTransport, listener=VirtualListener, system=system)
-        async with await Node.open(lambda: ObservedMachine(self._ledger), configuration, parts) as self.node:
+        async with await Node.open(lambda: ObservedMachine(self._checker), configuration, parts) as self.node:
             self.is_serving = True
             stopping = asyncio.create_task(self._stop_requested.wait())
             while not (stopping.done() or self.node.driver.is_stopping):
@@ -62,20 +64,20 @@ class NodeHost(VirtualHost):
 class MachineCluster:
     """One run. The faults use `active`, `servers`, `network`, `crash` and `start`, as those of a `VirtualCluster`."""
 
-    def __init__(self, ledger: Ledger, new_command: Callable[[Random], Any], servers: int, seed: str) -> None:
+    def __init__(self, checker: ReplicaChecker, new_command: Callable[[Random], Any], servers: int, seed: str) -> None:
         self.servers = servers
         self.network = VirtualNetwork(Random(f"{seed}/network"))
         self.counts: Counter[str] = Counter()
         peers = {f"s{number}": f"http://s{number}:1" for number in range(servers)}
-        self.active = [NodeHost(name, peers, ledger, self.network, seed) for name in peers]
-        self._ledger = ledger
+        self.active = [NodeHost(name, peers, checker, self.network, seed) for name in peers]
+        self._checker = checker
         self._new_command = new_command
         self._seed = seed
         self._last_acknowledged = 0
         self._error: BaseException | None = None
 
     def start(self, host: VirtualHost) -> None:
-        if not self._is_over:
+        if not self._has_failed:
             host.on_error = self._on_error
             host.start()
 
@@ -93,11 +95,11 @@ class MachineCluster:
         self._error = self._error or error
 
     @property
-    def _is_over(self) -> bool:
-        return bool(self._error or self._ledger.finding)
+    def _has_failed(self) -> bool:
+        return bool(self._error or self._checker.violation)
 
-    async def run(self) -> Finding | None:
-        """Return the first finding. Raises UsageError for an invalid command."""
+    async def run(self) -> TortureViolation | None:
+        """Return the first violation. Raises UsageError for an invalid command."""
         for host in self.active:
             self.start(host)
         faults = schedule(self._seed, self.servers, SECONDS, FAULTS, KINDS)
@@ -111,9 +113,9 @@ class MachineCluster:
             for host in self.active:
                 host.kill()
             await asyncio.sleep(1)  # for their tasks to unwind
-        return self._ledger.finding or self._finding_of_error()
+        return self._checker.violation or self._violation_of_error()
 
-    def _finding_of_error(self) -> Finding | None:
+    def _violation_of_error(self) -> TortureViolation | None:
         error = self._error
         if not isinstance(error, StateMachineError | None):
             raise error
@@ -121,7 +123,7 @@ class MachineCluster:
             error = error.__cause__
         if isinstance(error, UsageError):
             raise error
-        return Finding("exception", str(error).replace("ObservedMachine", "the machine")) if error else None
+        return TortureViolation("exception", str(error).replace("ObservedMachine", "the machine")) if error else None
 
     async def _inject(self, fault: Fault) -> None:
         await asyncio.sleep(fault.at)
@@ -131,7 +133,7 @@ class MachineCluster:
 
     async def _client(self, number: int) -> None:
         random = Random(f"{self._seed}/client {number}")
-        while asyncio.get_running_loop().time() < SECONDS and not self._is_over:
+        while asyncio.get_running_loop().time() < SECONDS and not self._has_failed:
             await asyncio.sleep(random.uniform(0, MAX_PAUSE_S))
             host = random.choice(self.active)
             if host.process and host.is_serving:
@@ -153,7 +155,7 @@ class MachineCluster:
                 raise
         self._last_acknowledged = max(self._last_acknowledged, seen)
         if seen < before:
-            self._ledger.report("cluster", before, f"a request sees only {seen} commands; that is a bug of the node")
+            self._checker.report("cluster", before, f"a request sees only {seen} commands; that is a bug of the node")
 
     async def _recover(self) -> None:
         self.network.heal()
@@ -162,12 +164,12 @@ class MachineCluster:
             self.start(host)
 
         async def lagging() -> list[str]:
-            last = len(self._ledger.outcomes) - 1
+            last = len(self._checker.outcomes) - 1
             behind = [host.name for host in self.active if not host.is_serving or host.node.machine.count < last]
-            return [] if self._is_over else behind
+            return [] if self._has_failed else behind
 
         behind = await poll_until_gone(lagging, RECOVERY_TIMEOUT_S)
-        last = len(self._ledger.outcomes) - 1
+        last = len(self._checker.outcomes) - 1
         if behind or last > self.counts["proposed"]:
             problem = f"{', '.join(behind)} never apply it" if behind else "fewer commands were proposed"
-            self._ledger.report("cluster", last, f"{problem}; that is a bug of the node")
+            self._checker.report("cluster", last, f"{problem}; that is a bug of the node")

@@ -1,0 +1,9 @@
+"""Test a state machine of your own in a simulated cluster of real nodes: `torture_machine`.
+
+`cluster` runs the nodes, their clients and the faults. `replica_checker` compares all copies of the machine.
+`subprocess_replay` repeats the commands in another process.
+"""
+
+from raftproof.torture.state_machine.api import MachineResult, torture_machine
+
+__all__ = ["MachineResult", "torture_machine"]
