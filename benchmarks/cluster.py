@@ -1,4 +1,4 @@
-"""How fast a cluster of three servers is, against etcd's: puts a second, latency, memory, and failover.
+"""How fast a cluster of three servers is, against etcd's: puts per second, latency, memory, and failover.
 
 Both clusters run on this machine, one after the other, several times; what counts are the ratios. The load comes from
 one program in Go, with etcd's own client library (benchmarks/etcd_load), whose clients spread over all three servers.
@@ -37,7 +37,7 @@ IMPATIENCE = 0.2
 """Seconds after which a client asks again that waits for the next leader: etcd lets what was lost with one time out."""
 
 
-class Figures(NamedTuple):
+class LoadStatistics(NamedTuple):
     """What the load program measured."""
 
     puts: int
@@ -57,7 +57,7 @@ def running(name: str, *options: str) -> Iterator[tuple[Sequence[Member], Path]]
         yield system.members, Path(folder)
 
 
-def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 128) -> Figures:
+def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 128) -> LoadStatistics:
     """Measure puts from a number of clients."""
     program = go_program(Path(__file__).parent / "etcd_load", "etcd_load")
     endpoints = ",".join(member.client for member in members)
@@ -70,21 +70,21 @@ def load(members: Sequence[Member], clients: int, puts: int, value_bytes: int = 
         check=True,
         timeout=600,
     )  # fmt: skip
-    told = json.loads(done.stdout)
-    return Figures(*(told[field] for field in Figures._fields))
+    reported = json.loads(done.stdout)
+    return LoadStatistics(*(reported[field] for field in LoadStatistics._fields))
 
 
 def compare(rounds: int, clients: Sequence[int], puts: int) -> None:
     """Measure both systems in turn, and print medians and their ratios."""
-    measured: dict[tuple[str, int], list[Figures]] = {}
+    measured: dict[tuple[str, int], list[LoadStatistics]] = {}
     for number in range(1, rounds + 1):
         for name in SYSTEMS:
             with running(name) as (members, _):
                 load(members, min(clients), puts // 10)
                 for count in clients:
-                    figures = load(members, count, puts)
-                    measured.setdefault((name, count), []).append(figures)
-                    print(f"round {number}  {name:10} {count:5} clients  {figures}", flush=True)
+                    stats = load(members, count, puts)
+                    measured.setdefault((name, count), []).append(stats)
+                    print(f"round {number}  {name:10} {count:5} clients  {stats}", flush=True)
     for count in clients:
         etcd, ours = (middle(measured[name, count]) for name in SYSTEMS)
         print(
@@ -93,9 +93,9 @@ def compare(rounds: int, clients: Sequence[int], puts: int) -> None:
         )
 
 
-def middle(figures: Sequence[Figures]) -> Figures:
-    """Return the median of each figure."""
-    return Figures(*(median(column) for column in zip(*figures, strict=True)))
+def middle(stats: Sequence[LoadStatistics]) -> LoadStatistics:
+    """Return the median of each field."""
+    return LoadStatistics(*(median(column) for column in zip(*stats, strict=True)))
 
 
 def soak(minutes: int) -> None:
@@ -107,8 +107,8 @@ def soak(minutes: int) -> None:
         for tenth in range(1, 11):
             memory = size = 0
             while time.monotonic() < began + tenth * minutes * 6:
-                figures = load(members, 64, KEYS)
-                done += figures.puts - figures.failed
+                stats = load(members, 64, KEYS)
+                done += stats.puts - stats.failed
                 memory = max(memory, *map(resident, members))
                 size = max(size, *(folder_size(folder / member.name) for member in members))
                 time.sleep(-time.monotonic() % SOAK_ROUND_S)

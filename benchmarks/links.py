@@ -143,8 +143,8 @@ def delay(system: str) -> dict[str, Cost]:
     with behind(links, system) as (members, _):
         for name, (servers, clients, puts) in LOADS.items():
             before = links.bytes
-            figures = load(members[:servers], clients, puts, 1_000)
-            costs[name] = Cost(puts / figures.puts_per_second, links.bytes - before)
+            stats = load(members[:servers], clients, puts, 1_000)
+            costs[name] = Cost(puts / stats.puts_per_second, links.bytes - before)
     return costs
 
 

@@ -31,7 +31,7 @@ FIRST = Range(b"key-5", b"\0", limit=1_000)
 
 
 @dataclass(frozen=True)
-class Figure:
+class Measurement:
     """What was measured: microseconds for one, the median of all runs and the longest."""
 
     what: str
@@ -46,26 +46,26 @@ def microseconds(work: Callable[[], object]) -> float:
     return (time.perf_counter() - start) * 1e6
 
 
-def repeated(what: str, work: Callable[[], object], runs: int, count: int = 1) -> Figure:
+def repeated(what: str, work: Callable[[], object], runs: int, count: int = 1) -> Measurement:
     """Measure what does something `count` times, several times over."""
     times = [microseconds(work) / count for _ in range(runs)]
-    return Figure(what, statistics.median(times), max(times))
+    return Measurement(what, statistics.median(times), max(times))
 
 
-def each_put(what: str, store: Store, requests: list[Put]) -> Figure:
+def each_put(what: str, store: Store, requests: list[Put]) -> Measurement:
     """Measure puts, each for itself."""
     times = [microseconds(lambda request=request: store.apply(request)) for request in requests]
-    return Figure(what, statistics.median(times), max(times))
+    return Measurement(what, statistics.median(times), max(times))
 
 
-def measured(keys: int, runs: int) -> Iterator[Figure]:
+def measured(keys: int, runs: int) -> Iterator[Measurement]:
     """Measure a store of so many keys of 16 bytes, with values of 32."""
     numbers = random.Random(1).sample(range(10**12), keys)
     puts = [Put(b"key-%012d" % number, VALUE) for number in numbers]
     memory = peak_memory()
     store = Store()
     yield each_put("put, a new key", store, puts)
-    yield Figure("memory a key, bytes", (peak_memory() - memory) / keys, 0)
+    yield Measurement("memory per key, bytes", (peak_memory() - memory) / keys, 0)
     some = random.Random(2).choices(puts, k=PUTS)
     yield repeated("put, a key again", lambda: [store.apply(put) for put in some], runs, PUTS)
     hot = puts[0]
@@ -81,7 +81,7 @@ def measured(keys: int, runs: int) -> Iterator[Figure]:
     yield from measured_whole(store, runs)
 
 
-def measured_whole(store: Store, runs: int) -> Iterator[Figure]:
+def measured_whole(store: Store, runs: int) -> Iterator[Measurement]:
     """Measure what is about the whole store."""
     yield repeated("to_snapshot", store.to_snapshot, runs)
     frozen = store.to_snapshot()
@@ -99,13 +99,15 @@ def peak_memory() -> int:
     return resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
 
 
-def table(keys: int, figures: Iterator[Figure]) -> Table:
-    """Return the figures to print."""
-    result = Table(f"{keys:,} keys", "median, us", "longest, us", "a second", title_justify="left")
-    for figure in figures:
-        is_time = "memory" not in figure.what
-        a_second = f"{1e6 / figure.median:,.0f}" if is_time else ""
-        result.add_row(figure.what, f"{figure.median:,.1f}", f"{figure.longest:,.1f}" if is_time else "", a_second)
+def table(keys: int, measurements: Iterator[Measurement]) -> Table:
+    """Return the measurements to print."""
+    result = Table(f"{keys:,} keys", "median, us", "longest, us", "per second", title_justify="left")
+    for measurement in measurements:
+        is_time = "memory" not in measurement.what
+        per_second = f"{1e6 / measurement.median:,.0f}" if is_time else ""
+        result.add_row(
+            measurement.what, f"{measurement.median:,.1f}", f"{measurement.longest:,.1f}" if is_time else "", per_second
+        )
     return result
 
 

@@ -1,8 +1,8 @@
-"""How fast a server's disk is: records a second, and how long opening takes.
+"""How fast a server's disk is: records per second, and how long opening takes.
 
     python -m benchmarks.wal [--seconds S] [DIRECTORY]
 
-Everything depends on how long the device takes for a sync, so that is measured too, beside each figure. DIRECTORY
+Everything depends on how long the device takes for a sync, so that is measured too, beside each result. DIRECTORY
 decides which device it is; it is emptied of what was made there.
 """
 
@@ -47,7 +47,7 @@ def milliseconds_of_sync(path: Path, seconds: float) -> float:
 
 
 async def appended(path: Path, batch: int, seconds: float) -> tuple[float, float]:
-    """Return records a second, and the milliseconds that a sync of a batch takes, in the middle."""
+    """Return records per second, and the milliseconds that a sync of a batch takes, in the middle."""
     directory = opened(path)
     times = []
     begin = time.perf_counter()
@@ -81,7 +81,7 @@ def main() -> None:
     """Measure, and print tables."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("directory", nargs="?", type=Path, help="where to write; by default where temporary files are")
-    parser.add_argument("--seconds", type=float, default=3.0, help="how long each figure is measured")
+    parser.add_argument("--seconds", type=float, default=3.0, help="how long each result is measured")
     options = parser.parse_args()
     console = Console()
     with tempfile.TemporaryDirectory(dir=options.directory) as name:

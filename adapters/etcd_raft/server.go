@@ -117,7 +117,7 @@ func (s *server) persist(ready raft.Ready) {
 	}
 }
 
-// apply applies what is committed: only changes of the membership mean anything to the library.
+// apply applies what is committed: only membership changes mean anything to the library.
 func (s *server) apply(ready raft.Ready) {
 	for _, entry := range ready.CommittedEntries {
 		s.applied = entry.Index

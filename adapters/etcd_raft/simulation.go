@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// inFlight is how many messages may be under way before delivering gets precedence over everything else.
+// inFlight is how many messages may be in flight before delivering gets precedence over everything else.
 const inFlight = 40
 
 // A simulation is a cluster whose every choice is made by one seeded generator.
@@ -16,7 +16,7 @@ type simulation struct {
 	random   *rand.Rand
 	with     map[string]bool // see features
 	servers  []*server       // by id, from 1; those that have left stay in it
-	network  []pb.Message    // under way, oldest first
+	network  []pb.Message    // in flight, oldest first
 	values   int             // proposed so far
 	settings settings
 	fault    fault
@@ -207,7 +207,7 @@ func (s *simulation) deliver() bool {
 		return true
 	}
 	if message.Type == pb.MsgSnap && receiver.ready != nil {
-		// What was committed before has to be applied first: the library would put an old change of the membership
+		// What was committed before has to be applied first: the library would put an old membership change
 		// on top of the configuration that comes with the snapshot.
 		s.transmit(receiver.finish())
 	}

@@ -157,7 +157,7 @@ final class Adapter extends Server implements RaftNodeExecutor, Transport, State
         return machine;
     }
 
-    /** The library applies changes of the members by itself. */
+    /** The library applies membership changes by itself. */
     private void addChanges(long last) {
         while (machine.size() < last && entry(machine.size() + 1, 0).containsKey("configuration")) {
             machine.add(entry(machine.size() + 1, 0));

@@ -139,7 +139,7 @@ def local_cluster(ports: Sequence[Ports], data_dir: Path | None) -> Iterator[lis
 def require_same_cluster(directory: Path, servers: int) -> None:
     """Raise UsageError if a directory has the data of a cluster that was founded with another number of servers.
 
-    The id of a cluster is a hash of the names of its first members. So the id in the data shows their number.
+    The id of a cluster is a hash of the names of its initial members. So the id in the data shows their number.
     """
     token = ServerOptions().initial_cluster_token
     sizes_by_id = {f"{id_of(token, *server_names(size)):x}": size for size in range(1, MAX_SERVERS + 1)}

@@ -153,7 +153,7 @@ fn position(id: Option<LogId>) -> trace::Position {
     id.map_or((0, 0), |id| (id.index, id.leader_id.term))
 }
 
-/// Entry 0 is left out: a trace has the first members in its header.
+/// Entry 0 is left out: a trace has the initial members in its header.
 fn traced_entries(entries: &[Entry]) -> Vec<Value> {
     let traced = entries.iter().filter(|entry| entry.log_id.index > 0).map(|entry| {
         let term = entry.log_id.leader_id.term;

@@ -54,7 +54,7 @@ OPTIONS = {
         "TEXT", "Distinguishes clusters with the same names. [default: etcd-cluster]"
     ),
     "strict-reconfig-check": CLUSTER.option(
-        BOOL, "Refuse changes of members that could cost the quorum. [default: true]"
+        BOOL, "Refuse membership changes that could cost the quorum. [default: true]"
     ),
     "force-new-cluster": CLUSTER.option(
         BOOL, "After the loss of a majority: keep the data, and remove all other members."

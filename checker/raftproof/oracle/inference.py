@@ -126,7 +126,7 @@ def receive_append(sequence: ActionSequence, step: TraceStep, message: msg.Messa
 def step_aside(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
     """Become a follower without a message from a leader. A removed leader first appends or commits its removal.
 
-    A candidate may even win, append and step aside in one step.
+    A candidate may even win, append and step down in one step.
     """
     if (sequence.now.leader and log.last > sequence.now.log.last) or has_appended(sequence, step, log):
         act_as_leader(sequence, step, log)

@@ -16,7 +16,7 @@ class TermIndex(msgspec.Struct, frozen=True, order=True):
 
 
 class AppliedConfiguration(msgspec.Struct, frozen=True):
-    """The members after the change at an index of the log; at index 0, the first members."""
+    """The members after the change at an index of the log; at index 0, the initial members."""
 
     index: int
     members: TraceConfiguration
@@ -45,7 +45,7 @@ class Server(msgspec.Struct, frozen=True):
     # Facts about its past, which the specification keeps in the set of all sent messages or does not need
 
     configurations: tuple[AppliedConfiguration, ...] = ()
-    """The first members, and those after each change that it has applied."""
+    """The initial members, and those after each change that it has applied."""
     acknowledged: TermIndex = TermIndex()
     """The latest term in which it has acknowledged entries, and the last index of them."""
     leader_commit: TermIndex = TermIndex()

@@ -118,7 +118,7 @@ class RaftProcess:
                 yield core.Compact(index, b""), index >= server.log.first_index
 
     def _heartbeat_timeouts(self, server: core.ServerState) -> Iterator[core.HeartbeatTimeout]:
-        """Yield the timeouts with and without snapshots under way. One that ends joint consensus needs no bound."""
+        """Yield the timeouts with and without snapshots in flight. One that ends joint consensus needs no bound."""
         if self.bounds.heartbeats or (self.bounds.joint and members_in(whole(server.log), self.bounds).outgoing):
             yield core.HeartbeatTimeout()
         awaiting = tuple(pid for pid, flow in enumerate(server.flow) if flow is core.Flow.SNAPSHOT)

@@ -59,7 +59,7 @@ SUITE = (
     Exploration(
         "one server",
         Bounds(servers=1, crashes=1, saved_commits=True, reads=1, compactions=1, quorum_timeouts=1, pre_vote=True),
-        ("A leader steps aside",),
+        ("A leader steps down",),
         also=(PROGRESS,),
     ),
     Exploration(

@@ -94,8 +94,8 @@ def permute_message(message: Any, permutation: Permutation) -> Any:
             return replace(message, change=replace(change, server=permutation[change.server]))
         case core.ForwardedRequest(change=(*sets,)) | core.ClientRequest(change=(*sets,)):
             return replace(message, change=core.JointChange(*(_renamed_set(each, permutation) for each in sets)))
-        case core.HeartbeatTimeout(under_way):
-            return core.HeartbeatTimeout(tuple(sorted(permutation[server] for server in under_way)))
+        case core.HeartbeatTimeout(in_flight):
+            return core.HeartbeatTimeout(tuple(sorted(permutation[server] for server in in_flight)))
         case core.TransferLeadership(target):
             return core.TransferLeadership(permutation[target])
     return message

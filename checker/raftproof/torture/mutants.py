@@ -209,7 +209,7 @@ class AdmitsEmptyDirectories(TcpTransport):
 
 
 class AppendsStaleChanges(Driver):
-    """The leader appends a change of members even if another one came first."""
+    """The leader appends a membership change even if another one came first."""
 
     def _is_stale_change(self, input: Input) -> bool:
         return False

@@ -1,4 +1,4 @@
-"""The configuration after a change of the members (section 6; thesis, chapter 4). `Raft` decides when to change it.
+"""The configuration after a membership change (section 6; thesis, chapter 4). `Raft` decides when to change it.
 
 Servers only move from learner to voter to removed, so that a repeated request has no effect. A new server has an id up
 to `greatest_id`. The result is None if a change is not possible.

@@ -1,6 +1,6 @@
 """Metrics of a server for Prometheus, with etcd's names where the meaning is the same.
 
-A figure of the Raft node reaches Prometheus through four files, and a new one needs a line in each:
+A statistic of the Raft node reaches Prometheus through four files, and a new one needs a line in each:
 
 1. `node/driver/driver.py` counts it, and `Node.status` returns it.
 2. `server/backend.py` copies it, in `measurements`.

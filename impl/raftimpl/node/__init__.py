@@ -3,11 +3,11 @@
 The names in `__all__` are public. The layers behind them, from the top; each imports only from those below it:
 
     api                      `Node`: start, requests and shutdown
-    bootstrap, changes       the first start of a member; changes of the members
+    bootstrap, changes       the first start of a member; membership changes
     transport/               TCP and TLS between nodes, and the admission of peers
     driver/                  runs the core; `driver.interfaces` defines its disk and its transport
     configuration            the options, and the members of a new cluster
-    storage/, membership     the data directory, with the log and the snapshots; the rules for changes of the members
+    storage/, membership     the data directory, with the log and the snapshots; the rules for membership changes
     replica                  applies each batch of commands once to the state machine
     machine, request_ids, records, errors, limits
 """

@@ -112,7 +112,7 @@ class Node(Generic[Machine]):
         Args:
             machine: The class of your `StateMachine`, or any function that returns a new one.
             name: The name of this node.
-            peers: The URL of each first member by its name, with this one: "http://host:port", with `tls` "https://".
+            peers: The URL of each initial member by its name, with this one: "http://host:port", with `tls` "https://".
                 Once the data directory exists, it has the members, and these only tell where they are. If this node's
                 URL has changed, it tells the cluster.
             data_dir: The directory for the log and the snapshots. It is created at the first start, and must then be
@@ -122,12 +122,12 @@ class Node(Generic[Machine]):
             listen: The URL to listen on, if not the one in `peers`, such as "http://0.0.0.0:2380".
             tls: This node's certificate and key. With `trusted_ca`, other nodes must show a certificate, too. Without
                 it, anyone who reaches the port is a risk.
-            token: A name for the cluster, the same at all first members. It keeps new clusters apart until each has
+            token: A name for the cluster, the same at all initial members. It keeps new clusters apart until each has
                 its own `cluster_id`.
             timing: Heartbeats and timeouts.
             limits: The sizes of batches and queues, and the distance between snapshots.
-            force_new_cluster: Make this node the only member, after a majority is lost for good. The cluster loses the
-                commands that this node lacks.
+            force_new_cluster: Make this node the only member, after a majority is lost permanently. The cluster loses
+                the commands that this node lacks.
 
         Raises:
             ConfigurationError: An argument is invalid, the port is in use, or the cluster refuses this node.
@@ -304,7 +304,7 @@ class Node(Generic[Machine]):
             await self.driver.wait_for_change()
 
     def status(self) -> NodeStatus:
-        """Return figures for logs and metrics."""
+        """Return statistics for logs and metrics."""
         driver = self.driver
         state = driver.state
         applied = driver.replica.applied_index
@@ -383,7 +383,7 @@ class Node(Generic[Machine]):
         """The id of the cluster, an unsigned 64-bit number. Its first leader chooses it at random.
 
         Until this node has applied that entry, and in a cluster that an earlier version has bootstrapped, the id
-        derives from the names of the first members and the token.
+        derives from the names of the initial members and the token.
         """
         members = self.configuration.members
         return members.unique_id or self.driver.replica.cluster_id or members.cluster_id
@@ -420,7 +420,7 @@ class Node(Generic[Machine]):
         await self._changes.commit(lambda view: membership.promotion(view, member, read_s, timeout_s))
 
     async def remove_member(self, member: int | str) -> None:
-        """Remove a member for good. It stops with RemovedError."""
+        """Remove a member permanently. It stops with RemovedError."""
         await self._changes.commit(lambda view: membership.removal(view, member))
 
     async def update_member(self, member: int | str, *urls: str) -> None:

@@ -152,7 +152,7 @@ async def join(configuration: NodeConfiguration) -> Members:
 async def ask_others(configuration: NodeConfiguration, question: Handshake) -> dict[str, HandshakeAnswer]:
     """Return the answers of the other initial members, by URL.
 
-    Raises ConfigurationError if one of them refuses this server for good.
+    Raises ConfigurationError if one of them refuses this server permanently.
     """
     context = client_context(configuration.tls)
     urls = [url for server in configuration.members.servers if server != configuration.me for url in server.peer_urls]

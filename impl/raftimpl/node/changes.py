@@ -1,4 +1,4 @@
-"""Changes of the members, from the request to the commit. `raftimpl.node.membership` has the decisions."""
+"""Membership changes, from the request to the commit. `raftimpl.node.membership` has the decisions."""
 
 import asyncio
 from collections.abc import AsyncIterator, Callable

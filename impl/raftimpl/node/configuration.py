@@ -44,7 +44,7 @@ class NodeConfiguration(NamedTuple):
         members: Those in the data directory, or else those of a new cluster.
         joins: Whether it must first ask the other servers for the members.
         force_new_cluster: Whether it makes itself the only member, after the loss of a majority.
-        keeps_quorum: Whether it refuses changes of the members that could cost the quorum.
+        keeps_quorum: Whether it refuses membership changes that could cost the quorum.
         max_learners: Of those that remain learners until they are promoted.
         client_urls: They are announced to the other servers.
         given_urls: The peer URLs in the options, by name. The members may have moved there.

@@ -95,6 +95,6 @@ class Sessions(Record, frozen=True):
 
 decode_envelope = decoder(Batch[msgspec.Raw], "invalid batch")
 decode_cluster_id = decoder(ClusterId, "invalid cluster id")
-decode_member_change = decoder(MemberChange, "invalid member change")
+decode_member_change = decoder(MemberChange, "invalid membership change")
 decode_voters_change = decoder(VotersChange, "invalid change of the voters")
 decode_sessions = decoder(Sessions, "invalid snapshot: expected a Sessions record first")

@@ -67,7 +67,7 @@ too_many_requests = refusal(Code.RESOURCE_EXHAUSTED, "too many requests")
 not_leader = refusal(Code.FAILED_PRECONDITION, "not leader")
 bad_leader_transferee = refusal(Code.FAILED_PRECONDITION, "bad leader transferee")
 
-# Refused changes of the members
+# Refused membership changes
 invalid_member_urls = refusal(Code.INVALID_ARGUMENT, "given member URLs are invalid")
 member_not_found = refusal(Code.NOT_FOUND, "member not found")
 peer_url_exists = refusal(Code.FAILED_PRECONDITION, "Peer URLs already exists")

@@ -429,7 +429,7 @@ def test_violations_and_the_ghost_are_attributes() -> None:
         (Network.FIFO, {((1, 0), ("m", "n", "m"))}, ["p0 \u2192 p1: 'm', then 'n', then 'm'"]),
     ],
 )
-def test_messages_under_way_in_words(network: Network, contents: set[Any], texts: list[str]) -> None:
+def test_messages_in_flight_in_words(network: Network, contents: set[Any], texts: list[str]) -> None:
     graph = nx.MultiDiGraph(network=network.value)
     assert messages_in_flight(graph, GlobalState((), frozenset(contents), None), PlainLabels()) == texts
 

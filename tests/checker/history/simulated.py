@@ -1,4 +1,4 @@
-"""Histories of a store that is simulated: every operation takes effect at one moment while it is under way.
+"""Histories of a store that is simulated: every operation takes effect at one moment while it is in flight.
 
 What operations mean is said here a second time, apart from the models.
 """

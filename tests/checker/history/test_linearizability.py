@@ -42,7 +42,7 @@ def test_unknown_operations_that_ask_the_same_are_interchangeable(count: int) ->
 
 
 @pytest.mark.parametrize("count", [5, 40])
-def test_reads_under_way_together_are_not_ordered(count: int) -> None:
+def test_reads_in_flight_together_are_not_ordered(count: int) -> None:
     events = [ClientEvent("invoke", number, "read") for number in range(count)]
     events += [ClientEvent("ok", number, "read", result=None) for number in range(count)]
     result = found([*events, *invoked(100, "read", result=7)])

@@ -136,9 +136,9 @@ def test_other_rules_give_another_table(variant: type[Raft], differing: dict[int
     assert {row.bounds.servers for row, _, _ in wrong_cells(table)} == set(differing)
     for row, cell, example in wrong_cells(table):
         text = "\n".join(example_lines(row, cell, example))
-        goes_on = example.continuation is not None
-        assert ("is asked by a client to write new" in text) == goes_on
-        assert ("No behaviour of these servers commits a new write." in text) == (not goes_on)
+        can_continue = example.continuation is not None
+        assert ("is asked by a client to write new" in text) == can_continue
+        assert ("No behaviour of these servers commits a new write." in text) == (not can_continue)
 
 
 @pytest.mark.parametrize(("variant", "answer"), [(Raft, "yes"), (LearnerRefusesVote, "some")])
@@ -164,7 +164,7 @@ def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type
     assert answers(table)[3] == ["yes", answer, "no", "no"]
 
 
-def test_messages_under_way_are_lost() -> None:
+def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures(3, OneCommits, runs=SMALL)
     run = CoveringSearch(raft_system(SMALL[3], OneCommits), (), SearchOptions())

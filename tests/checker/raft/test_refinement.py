@@ -488,7 +488,7 @@ def test_a_property_of_a_cluster_of_another_size_is_an_error() -> None:
         refines(3).predicate(before, Crash(), Step(node(follower(1, (NO_OP,)))))
 
 
-class StepsAsideAtOnce(Raft):
+class StepsDownAtOnce(Raft):
     """Each leadership ends in the step in which it begins. That is useless, but safe."""
 
     def commit(self, state: ServerState) -> core.Step:
@@ -498,5 +498,5 @@ class StepsAsideAtOnce(Raft):
 
 @pytest.mark.parametrize("servers", [1, 2])
 def test_a_leadership_within_one_step_refines_the_specification(servers: int) -> None:
-    system = raft_system(Bounds(servers=servers, entries=0), StepsAsideAtOnce)
+    system = raft_system(Bounds(servers=servers, entries=0), StepsDownAtOnce)
     assert check(system, [refines(servers)], mode="reference").verdict == "holds"

@@ -5,7 +5,7 @@ A file is a text with comments (#), commands (> ...) and, below each command, it
     cluster N [batch=B] [spares=M] [pre_vote=1]
                              a new cluster of N servers; M more can join
     timeout S                an election timeout at server S (s0, s1, ...)
-    heartbeat S [T ...]      a heartbeat timeout, while snapshots to the servers T are under way
+    heartbeat S [T ...]      a heartbeat timeout, while snapshots to the servers T are in flight
     write S TEXT             a client asks S to replicate TEXT
     read S NUMBER            a client asks S for a linearizable read
     crash S                  S crashes and restarts from its disk
@@ -15,10 +15,10 @@ A file is a text with comments (#), commands (> ...) and, below each command, it
     transfer S T             S, if it leads, shall hand leadership over to T
     quorum-timeout S         S, if it leads, has heard from no quorum for an election timeout
     deliver A B              the oldest message from A to B arrives
-    repeat A B               the same, but it stays under way
+    repeat A B               the same, but it stays in flight
     overtake A B             the newest message from A to B arrives, before all others
     lose A B                 the oldest message from A to B is lost
-    settle [S ...]           everything arrives, oldest first, until nothing is under way;
+    settle [S ...]           everything arrives, oldest first, until nothing is in flight;
                              what goes to or comes from the servers named is lost
     show                     all servers
 """
@@ -43,7 +43,7 @@ class Cluster:
         limits = Bounds(servers=servers, changes=bounds.get("spares", 0), **bounds)
         self.process = RaftProcess(limits.raft(), limits)
         self.nodes: list[Node] = [self.process.initial(pid) for pid in range(limits.all_servers)]
-        self.under_way: list[tuple[int, int, Any]] = []
+        self.in_flight: list[tuple[int, int, Any]] = []
 
     def input(self, server: int, input: Any) -> Iterator[str]:
         before = self.nodes[server]
@@ -59,7 +59,7 @@ class Cluster:
     def output(self, server: int, output: Any) -> Iterator[str]:
         match output:
             case core.Send(to, message):
-                self.under_way.append((server, to, message))
+                self.in_flight.append((server, to, message))
                 yield f"    sends {LABELS.value(message)} to s{to}"
             case core.Restore(snapshot):
                 yield f"    takes over the state machine after index {snapshot.last_included_index}"
@@ -71,15 +71,15 @@ class Cluster:
                 yield "    refuses: it knows no leader"
 
     def oldest(self, sender: int, to: int) -> int:
-        return next(i for i, (a, b, _) in enumerate(self.under_way) if (a, b) == (sender, to))
+        return next(i for i, (a, b, _) in enumerate(self.in_flight) if (a, b) == (sender, to))
 
     def deliver(self, position: int) -> Iterator[str]:
-        sender, to, message = self.under_way[position]
+        sender, to, message = self.in_flight[position]
         yield from self.input(to, Deliver(sender, message))
 
     def settle(self, lost: set[int]) -> Iterator[str]:
-        while self.under_way:
-            sender, to, message = self.under_way.pop(0)
+        while self.in_flight:
+            sender, to, message = self.in_flight.pop(0)
             if not {sender, to} & lost:
                 yield from self.input(to, Deliver(sender, message))
 
@@ -141,15 +141,15 @@ class Runner:
     def deliver(self, a: str, b: str) -> Iterator[str]:
         position = self.cluster.oldest(server(a), server(b))
         yield from self.cluster.deliver(position)
-        del self.cluster.under_way[position]
+        del self.cluster.in_flight[position]
 
     def overtake(self, a: str, b: str) -> Iterator[str]:
-        position = max(i for i, link in enumerate(self.cluster.under_way) if link[:2] == (server(a), server(b)))
+        position = max(i for i, link in enumerate(self.cluster.in_flight) if link[:2] == (server(a), server(b)))
         yield from self.cluster.deliver(position)
-        del self.cluster.under_way[position]
+        del self.cluster.in_flight[position]
 
     def lose(self, a: str, b: str) -> Iterator[str]:
-        del self.cluster.under_way[self.cluster.oldest(server(a), server(b))]
+        del self.cluster.in_flight[self.cluster.oldest(server(a), server(b))]
         yield from ()
 
 

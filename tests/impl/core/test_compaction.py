@@ -85,7 +85,7 @@ class Twins:
         self.compacting = [CLUSTER.start(server) for server in range(SERVERS)]
         self.plain = [CLUSTER.start(server) for server in range(SERVERS)]
         self.disks = [DurableState() for _ in range(SERVERS)]
-        self.under_way: list[tuple[int, int, Any]] = []
+        self.in_flight: list[tuple[int, int, Any]] = []
         self.sent: list[tuple[int, int, Any]] = []
         self.carried = 0
 
@@ -114,12 +114,12 @@ class Twins:
             if isinstance(output, Persist):
                 self.disks[server] = persisted(self.disks[server], output)
         assert self.disks[server] == durable(taken.state)
-        self.under_way += [(server, to, message) for to, message in sent]
+        self.in_flight += [(server, to, message) for to, message in sent]
         self.sent += [(server, to, message) for to, message in sent]
 
     def deliver(self, position: int, again: bool = False) -> None:
-        """Deliver a message that is under way, or once more one of all that were ever sent, counted from the last."""
-        messages = self.sent[::-1] if again else self.under_way
+        """Deliver a message that is in flight, or once more one of all that were ever sent, counted from the last."""
+        messages = self.sent[::-1] if again else self.in_flight
         if messages:
             position %= len(messages)
             sender, to, message = messages[position] if again else messages.pop(position)
@@ -203,7 +203,7 @@ ACTIONS = st.one_of(
     st.tuples(st.sampled_from(["settle", "settle", "settle"]), st.integers(0, 3), st.just(0)),
     st.tuples(st.just("compact"), st.integers(0, 2), st.integers(1, 12)),
     st.tuples(st.sampled_from(["deliver", "repeat", "repeat", "lose"]), st.integers(0, 99), st.just(0)),
-    st.tuples(st.sampled_from(["heartbeat", "read", "crash", "aside"]), st.integers(0, 2), st.integers(1, 99)),
+    st.tuples(st.sampled_from(["heartbeat", "read", "crash", "check quorum"]), st.integers(0, 2), st.integers(1, 99)),
     st.tuples(st.just("transfer"), st.integers(0, 2), st.integers(0, 2)),
 )
 """What happens; settle without the server named, 3 for none."""
@@ -214,7 +214,7 @@ INPUTS: dict[str, Callable[[int], Any]] = {
     "write": lambda number: ClientRequest(b"w%d" % number),
     "heartbeat": lambda _: HeartbeatTimeout(),
     "read": ReadRequest,
-    "aside": lambda _: CheckQuorum(),
+    "check quorum": lambda _: CheckQuorum(),
     "transfer": TransferLeadership,
 }
 
@@ -228,7 +228,7 @@ def act(twins: Twins, action: str, one: int, other: int) -> None:
         case "deliver" | "repeat":
             twins.deliver(one, again=action == "repeat")
         case "lose":
-            del twins.under_way[:1]
+            del twins.in_flight[:1]
         case "crash":
             twins.crash(one)
         case _:
@@ -238,9 +238,9 @@ def act(twins: Twins, action: str, one: int, other: int) -> None:
 
 
 def settle(twins: Twins, without: int) -> None:
-    """Deliver everything, oldest first; what goes to or comes from one server stays under way."""
+    """Deliver everything, oldest first; what goes to or comes from one server stays in flight."""
     for _ in range(200):
-        position = next((i for i, (a, b, _) in enumerate(twins.under_way) if without not in (a, b)), None)
+        position = next((i for i, (a, b, _) in enumerate(twins.in_flight) if without not in (a, b)), None)
         if position is None:
             return
         twins.deliver(position)
@@ -250,7 +250,7 @@ Schedule = list[tuple[str, int, int]]
 
 LED: Schedule = [("elect", 0, 3)]
 BEHIND: Schedule = [*LED, ("write", 0, 1), ("write", 0, 2), ("settle", 2, 0), ("compact", 0, 2), ("heartbeat", 0, 1)]
-"""Server 2 is behind the leader's snapshot, and all that was ever sent to it is under way."""
+"""Server 2 is behind the leader's snapshot, and all that was ever sent to it is in flight."""
 
 
 @settings(max_examples=cases(300, part=3))

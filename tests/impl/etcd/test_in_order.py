@@ -24,7 +24,7 @@ async def numbers(count: int, failure: Exception | None = None) -> AsyncIterator
 
 
 class Work:
-    """Work that the test lets end; how much of it is under way, and was at most."""
+    """Work that the test lets end; how much of it is in flight, and was at most."""
 
     def __init__(self) -> None:
         self.waiting: dict[int, asyncio.Future[None]] = {}
@@ -61,7 +61,7 @@ def in_a_loop(test: Callable[[], Awaitable[None]]) -> Callable[[], None]:
 
 
 @in_a_loop
-async def test_results_come_in_the_order_of_the_items_and_few_are_under_way() -> None:
+async def test_results_come_in_the_order_of_the_items_and_few_are_in_flight() -> None:
     work = Work()
     ending = asyncio.ensure_future(work.let_end(2, 1, 0, 5, 4, 3, 6))
     assert [result async for result in in_order(numbers(7), work, 3)] == [0, 1, 4, 9, 16, 25, 36]
@@ -120,7 +120,7 @@ def test_nothing_goes_on_when_nobody_wants_the_results(is_waiting: bool) -> None
 LEASES = range(1, 6)
 
 
-def test_renewals_are_under_way_at_once_and_a_refusal_ends_the_stream_in_its_place() -> None:
+def test_renewals_are_in_flight_at_once_and_a_refusal_ends_the_stream_in_its_place() -> None:
     """As etcd's: what came before it is answered, what came after it is not."""
 
     async def scenario(one: Served) -> None:

@@ -415,7 +415,7 @@ def test_hashes_and_moving_the_leader() -> None:
     run(scenario)
 
 
-def test_stopping_lets_calls_end_that_are_under_way() -> None:
+def test_stopping_lets_calls_end_that_are_in_flight() -> None:
     """And ends those at once that would not end."""
 
     async def scenario(one: Served) -> None:

@@ -67,7 +67,7 @@ class Superstitious(Counter):
 
 
 class Cluster(dict[str, Node[Counter]]):
-    """The running nodes by name. a, b and c are the first members."""
+    """The running nodes by name. a, b and c are the initial members."""
 
     def __init__(self, directory: Path, names: str, scheme: str) -> None:
         self.directory = directory

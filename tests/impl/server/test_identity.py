@@ -95,7 +95,7 @@ async def test_a_foreign_server_without_an_id_does_not_take_the_place_of_an_unme
 
 
 def test_a_power_failure_does_not_take_the_id_from_a_server(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without it, the server would look like a late first member to other clusters with the same names."""
+    """Without it, the server would look like a late initial member to other clusters with the same names."""
     monkeypatch.setattr("raftproof.torture.simulated.file_system.surviving", lambda changes, random: [])
 
     @on_machines

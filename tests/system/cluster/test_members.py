@@ -202,7 +202,7 @@ def test_a_server_that_was_cut_off_for_a_minute_causes_no_election(pre_vote: boo
 
 
 def test_a_member_without_a_valid_address_stops_nobody() -> None:
-    """A faulty server can forward any change of the members; the clients' requests are checked before."""
+    """A faulty server can forward any membership change; the clients' requests are checked before."""
     urls = ("http://host:99999", "nothing", "http://a..b:1", "http://127.0.0.1:5")
     assert valid_urls(Member(1, 9, "", urls)) == urls[-1:]
 

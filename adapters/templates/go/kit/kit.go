@@ -7,7 +7,7 @@ import (
 	"reflect"
 )
 
-// An ID names a server. The first members are 1, 2 and so on; spares follow. 0 is nobody.
+// An ID names a server. The initial members are 1, 2 and so on; spares follow. 0 is nobody.
 type ID = uint64
 
 // A Library describes an implementation whose messages have the type M.
@@ -25,7 +25,7 @@ type Library[M any] struct {
 	Essence map[string]func(reflect.Value) any
 	// Network is "duplicating" (the default), "unordered" or "fifo".
 	Network string
-	// ConfigurationFrom is "applied" (the default) or "appended": when a change of the members counts.
+	// ConfigurationFrom is "applied" (the default) or "appended": when a membership change counts.
 	ConfigurationFrom string
 }
 

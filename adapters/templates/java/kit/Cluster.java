@@ -15,7 +15,7 @@ final class Cluster {
     /**
      * @param name the library and its version, for reports
      * @param network "duplicating", "unordered" or "fifo"
-     * @param configurationFrom "applied" or "appended": when a change of the members counts
+     * @param configurationFrom "applied" or "appended": when a membership change counts
      * @param can "run", "crash_after", "pre_vote", "batch", "hears_leader", "learners", and optional methods of Server
      * @param leftOut the fields that the hash leaves out, each as "Class.field": statistics, loggers, random timeouts
      * @param server returns a server with this name and an empty disk

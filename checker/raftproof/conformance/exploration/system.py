@@ -39,7 +39,7 @@ node_of: Callable[[LibraryNode], Node] = attrgetter("state.view.node")
 
 
 class LibraryProcess:
-    """The servers of one kind: first members, or spares."""
+    """The servers of one kind: initial members, or spares."""
 
     def __init__(self, steps: LibrarySteps) -> None:
         self._steps = steps

@@ -63,7 +63,7 @@ def judge_lockstep(
 
     Args:
         command: The command that starts the implementation's adapter: see docs/guides/lockstep.md.
-        servers: The number of first members.
+        servers: The number of initial members.
         steps: The number of random requests in all runs together.
         seed: The same seed gives the same requests.
         runs: The number of runs, each with empty disks. By default, one for every 400 requests.

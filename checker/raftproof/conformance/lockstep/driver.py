@@ -68,7 +68,7 @@ class LockstepPlan:
 
     @property
     def names(self) -> list[str]:
-        """The first members, followed by the spares."""
+        """The initial members, followed by the spares."""
         return [str(number) for number in range(1, self.servers + self.spares + 1)]
 
     @property

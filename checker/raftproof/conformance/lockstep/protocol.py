@@ -40,7 +40,7 @@ def single_entries(can: Collection[str]) -> ClusterOptions:
 def begin_request(
     servers: Sequence[str], spares: Sequence[str], seed: int, options: ClusterOptions = NO_OPTIONS
 ) -> dict[str, Any]:
-    """Return the request that begins a run. The `spares` are not among the first members."""
+    """Return the request that begins a run. The `spares` are not among the initial members."""
     request = {"do": "begin", "servers": [server for server in servers if server not in spares], "seed": seed}
     if spares:
         request["spares"] = list(spares)

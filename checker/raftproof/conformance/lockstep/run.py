@@ -79,7 +79,7 @@ REPEATED = "a repeated message"
 LATE = "a message of an older term"
 UNUSUAL_EVENTS: Mapping[EventKind, str] = {
     "restart": "a restart",
-    "change": "a change of the members",
+    "change": "a membership change",
     "change_voters": "joint consensus",
     "compact": "a snapshot",
     "transfer": "a transfer",

@@ -52,7 +52,7 @@ class ScriptedCluster:
 
     Args:
         adapter: A running adapter. It begins a new run, with empty disks.
-        servers: The first members.
+        servers: The initial members.
         spares: Servers that can join later.
         judged: Whether the steps are judged. Without the judge, a test confirms a bug independently of it.
         allow: Conditions that may be false; see `judge_trace`.
@@ -281,7 +281,7 @@ def scripted(
 
     Args:
         command: The command that starts the adapter.
-        servers: The first members.
+        servers: The initial members.
         spares: Servers that can join later.
         judged: Whether the steps are judged; the cluster's `rejection` has the result.
         strict: Whether to reject the first difference from the specification.

@@ -67,7 +67,7 @@ def judge_lockstep_suite(
     Args:
         command: The command that starts the implementation's adapter: see docs/guides/lockstep.md.
         seed: The same seed gives the same requests.
-        servers: The only number of first members. By default, there are clusters of 3, 4 and 5.
+        servers: The only number of initial members. By default, there are clusters of 3, 4 and 5.
         effort: A factor for the number of requests. With 1, there are up to 250,000.
         network: The faults that messages may have. By default, the network that the adapter names.
         allow: The conditions that may be false. The name of an action stands for its harmless conditions.

@@ -94,7 +94,7 @@ def parts_for(can: Collection[str], common: LockstepPlan, sizes: Sequence[int], 
 
 
 def parts_of_size(servers: int, can: Collection[str]) -> Iterator[Part]:
-    """Yield the parts for one number of first members. Their requests add up to about a minute of CPU time."""
+    """Yield the parts for one number of initial members. Their requests add up to about a minute of CPU time."""
     changes = "change" in can
     single = single_entries(can)
 
@@ -187,7 +187,7 @@ class PartRunner:
         result.findings = distinct_findings(self._adapter, self._plan, outcome.rejected, self._is_over)
         if outcome.unrecovered:
             result.remark = f"{len(outcome.unrecovered)} of {counted(outcome.runs, 'run')} did not recover"
-            # After careless changes of the members, even a correct cluster may be stuck.
+            # After careless membership changes, even a correct cluster may be stuck.
             result.is_stuck = not self._plan.spares
         return replace(
             result,

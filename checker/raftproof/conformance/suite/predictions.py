@@ -39,7 +39,7 @@ class Situation(NamedTuple):
 
 
 class Views:
-    """Gives each view a number, and renames servers. First members are exchanged with each other, and so are spares.
+    """Gives each view a number, and renames servers. Initial members are exchanged with each other, and so are spares.
 
     A *renaming* is a position in `permutations`.
     """

@@ -158,6 +158,6 @@ class RandomScenes:
 
 
 def configurations_of(run: LockstepRun, server: str) -> list[TraceConfiguration]:
-    """Return the first members, followed by the configurations in the log of a server."""
+    """Return the initial members, followed by the configurations in the log of a server."""
     logged = [entry.change for entry in run.validator.log_of(server) if entry.change]
     return [TraceConfiguration(frozenset(run.header.servers)), *logged]

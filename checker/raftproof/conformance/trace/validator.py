@@ -182,9 +182,9 @@ class TraceValidator:
         self._reads.check(step, self._properties.applied_by(step.server))
 
     def _with_first_members(self, step: msg.TraceStep) -> msg.TraceStep:
-        """Return the step with the first members if a server that joins does not know any yet.
+        """Return the step with the initial members if a server that joins does not know any yet.
 
-        In the specification, every server begins with the first members.
+        In the specification, every server begins with the initial members.
         """
         first = self._initial.configuration
         if step.state.configuration != NO_MEMBERS or step.server in first.voters | first.learners:

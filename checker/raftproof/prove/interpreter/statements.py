@@ -298,7 +298,7 @@ class Frame(Evaluator):
         sizes = loops.any_sizes(node, collected)
         kept = [*collected, *sorted(assigned & (loops.names_read_outside(self.node, node) | running.keys()))]
 
-        def goes_on(last: Variables) -> Variables:
+        def next_round(last: Variables) -> Variables:
             return {EXITS: False} | {name: last[name] for name in kept}
 
         def exits(*_: object) -> Variables:
@@ -307,7 +307,7 @@ class Frame(Evaluator):
         def any_round(item: Value) -> tuple[Term, Variables]:
             numbers = {name: each.before_round(path.binders[-1]) for name, each in running.items()}
             before_round = start | numbers | sizes.at(path.binders[-1]).fields
-            return True, self.round(node, item, before_round, Next(goes_on, exits, exits, goes_on))
+            return True, self.round(node, item, before_round, Next(next_round, exits, exits, next_round))
 
         probed = mapped(Items([part]), any_round)
         if not probed:

@@ -80,7 +80,7 @@ class RuleResult:
     for n <= `checked_up_to`) or "vacuous" (safe only because no cluster has a quorum). `counterexample` is from the
     smallest unsafe cluster (above `checked_up_to`: the smallest that Z3 finds). If one of its quorums is empty,
     `without_empty` is the smallest counterexample with non-empty quorums up to `checked_up_to`, if any. A
-    counterexample has a change of members only if it needs one.
+    counterexample has a membership change only if it needs one.
 
     `rules` has the text of each rule by its kind, and `byzantine` that of the number of faulty servers. `progress` and
     `tolerance` are about the first two rules; `tolerance` is None if the verdict is "refuted" or "vacuous".

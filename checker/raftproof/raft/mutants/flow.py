@@ -39,7 +39,7 @@ class FullWindowLeaks(Raft):
 
 @mutant(properties.FLOW_IS_CONTROLLED, SNAPSHOT, "redpanda PR #3245", invisible=NEXT_INDEX)
 class SnapshotAtEveryHeartbeat(Raft):
-    """A snapshot is sent again with each heartbeat, although it is still under way."""
+    """A snapshot is sent again with each heartbeat, although it is still in flight."""
 
     def retrying_snapshots(self, state: core.ServerState, under_way: Collection[int]) -> core.ServerState:
         return super().retrying_snapshots(state, ())

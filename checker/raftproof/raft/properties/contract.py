@@ -201,7 +201,7 @@ def repetitions(call: CoreCall, to: int, message: core.Message) -> Iterator[str]
     if isinstance(message, core.InstallSnapshot):
         has_ended = isinstance(call.input, core.HeartbeatTimeout) and to not in call.input.snapshots_under_way
         if before.flow[to] is core.Flow.SNAPSHOT and not has_ended:
-            yield "a snapshot while one is under way"
+            yield "a snapshot while one is in flight"
         if after.flow[to] is not core.Flow.SNAPSHOT:
             yield "a snapshot, and does not remember that"
     elif isinstance(message, core.AppendEntries) and message.entries:

@@ -193,7 +193,7 @@ WITNESSES = (
         lambda _, input, step: is_delivery(input, core.TimeoutNow) and step.state.server.role is not core.Role.FOLLOWER,
     ),
     witness(
-        "A leader steps aside",
+        "A leader steps down",
         lambda bounds: bounds.quorum_timeouts >= 1,
         lambda before, input, step: (
             isinstance(input, core.CheckQuorum) and is_leader(before) and step.state.server.role is core.Role.FOLLOWER

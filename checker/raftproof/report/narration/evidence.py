@@ -42,7 +42,7 @@ class Evidence(NamedTuple):
 
 def entry_name(entry: core.Entry) -> str:
     if entry.configuration:
-        return f"the change of members of term {entry.term}"
+        return f"the membership change of term {entry.term}"
     command = f"write {command_text(entry.command)}" if entry.command else "no-op"
     return f"the {command} of term {entry.term}"
 

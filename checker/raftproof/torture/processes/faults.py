@@ -55,7 +55,7 @@ async def cut(cluster: RealCluster, fault: Fault) -> None:
 
 
 async def slow_links(cluster: RealCluster, fault: Fault) -> None:
-    """Add latency to all links of a server, or limit them to a few kilobytes a second."""
+    """Add latency to all links of a server, or limit them to a few kilobytes per second."""
     proxies = cluster.proxies_of(fault)
     for proxy in proxies:
         if fault.kind == "delay":
@@ -132,7 +132,7 @@ async def expect_refusal(cluster: RealCluster, server: int, damaged: Path, offse
 
 
 async def replacement(cluster: RealCluster, fault: Fault) -> None:
-    """Kill a server for good; a new member takes its place. Only if all servers vote, and one at a time."""
+    """Kill a server permanently; a new member takes its place. Only if all servers vote, and one at a time."""
     if cluster.servers < 3 or cluster.is_replacing:
         return
     cluster.is_replacing = True

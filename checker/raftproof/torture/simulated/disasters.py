@@ -156,9 +156,10 @@ class DisasterChecks:
         return ""
 
     async def _lost_leaders(self, changes: Sequence[ClusterImage]) -> str:
-        """A leader fails within a membership change, and returns. The next one fails for good as it begins to lead.
+        """A leader fails within a membership change, and returns. The next one fails permanently as it begins to lead.
 
-        The other members, with the learners, must go on. Their logs may then differ in both terms and configurations.
+        The other members, with the learners, must keep working. Their logs may then differ in both terms and
+        configurations.
         """
         for image in changes:
             members = {number: each for number, each in (image.voters | image.learners).items() if each}
@@ -175,7 +176,7 @@ class DisasterChecks:
                 if not any(live.keys() >= set(quorum) for quorum in smallest_quorums(image)):
                     continue
                 if problem := await self._check_survivors(list(live.values()), image, "survivors of two leaders"):
-                    failure = f", and then {second.name} for good" if second else ""
+                    failure = f", and then {second.name} permanently" if second else ""
                     return f"{title}{failure}; servers {sorted(live)} are left: {problem}"
         return ""
 

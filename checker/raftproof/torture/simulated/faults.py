@@ -171,7 +171,7 @@ async def full_disk(cluster: VirtualCluster, fault: Fault) -> None:
     disk.is_full = False
 
 
-# Crashes together with random changes of members. A change is so short that they would rarely meet by chance.
+# Crashes together with random membership changes. A change is so short that they would rarely meet by chance.
 
 
 async def crash_within_change(cluster: VirtualCluster, fault: Fault) -> None:

@@ -99,7 +99,7 @@ def running_process() -> NetworkedProcess:
 
 
 class TcpSegment(NamedTuple):
-    """Data on its way, and the true time at which it can arrive. Empty data is the end of the connection."""
+    """Data in flight, and the true time at which it can arrive. Empty data is the end of the connection."""
 
     data: bytes
     due: float
@@ -110,7 +110,7 @@ class VirtualSocket(asyncio.Transport):
 
     peer: "VirtualSocket"
     has_power = True
-    """False after its host has lost power: the data that is still on its way is dropped."""
+    """False after its host has lost power: the data that is still in flight is dropped."""
 
     def __init__(self, process: NetworkedProcess) -> None:
         super().__init__({"socket": self})
@@ -227,7 +227,7 @@ class SimulatedTransport(TcpTransport):
 
     driver: Driver
     appended_change: asyncio.Event | None = None
-    """Set when a leader has a change of members on its disk that it has not sent yet."""
+    """Set when a leader has a membership change on its disk that it has not sent yet."""
 
     def set_membership_view(self, view: MembershipView) -> None:
         super().set_membership_view(view)

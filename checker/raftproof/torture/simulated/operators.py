@@ -1,4 +1,4 @@
-"""Operators who change the members and make backups, through any server, while faults and other operators go on.
+"""Operators who change the members and make backups, through any server, while faults and other operators continue.
 
 Their calls time out early. They retry, and some give up without knowing the outcome.
 """
@@ -117,7 +117,7 @@ async def add(cluster: VirtualCluster, url: str, as_learner: bool, instead_of: V
 
 
 async def exchange(cluster: VirtualCluster, new: Member, old: Member) -> None:
-    """Promote a learner and remove a voter by joint consensus, unless that is refused for good."""
+    """Promote a learner and remove a voter by joint consensus, unless that is refused permanently."""
     cluster.may_be_removed.add(old.number)
     final_errors = (errors.member_not_learner(), errors.member_not_found(), errors.bad_leader_transferee())
 

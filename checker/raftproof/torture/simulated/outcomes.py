@@ -1,4 +1,4 @@
-"""Check that a write stays dead after its client has given up: it is not sent again, and a later read decides it."""
+"""Check that an abandoned write is not sent again, and that a later read at its server decides its outcome."""
 
 from collections.abc import Iterator
 from dataclasses import dataclass

@@ -59,7 +59,7 @@ MIN_WAIT_S = 0.0001
 """A timer without any delay could fire again and again before it is due by the clock."""
 
 REMOVED = (
-    "this server was removed from the cluster, by a change of the members or by a forced new cluster at another server."
+    "this server was removed from the cluster, by a membership change or by a forced new cluster at another server."
     " To let it join again, add it as a new member, with a new data directory"
 )
 
@@ -131,10 +131,10 @@ class Driver:
         self._batch_timer: asyncio.TimerHandle | None = None
         self._applying = WorkQueue(loop, timing, self.fail)
         self._collecting_garbage = WorkQueue(loop, timing, self.fail)
-        self._first_members = tuple(members)
+        self._recorded_members = tuple(members)
         configuration = self.state.log.configuration_at(self.state.commit_index) or raft.first_configuration
         self.membership_view: MembershipView = membership_view_of(
-            server, self._first_members, configuration, self.replica, self.state.log
+            server, self._recorded_members, configuration, self.replica, self.state.log
         )
         self._member_changes: dict[core.ClientRequest, asyncio.Future[bool]] = {}
         self._sampled_at = loop.time()
@@ -364,7 +364,7 @@ class Driver:
     async def _record_commit(self) -> None:
         self.disk.record_commit(self.state.commit_index)
         if self.replica.awaits_cluster_id:
-            # A server that forgets the id looks like a late first member to other clusters with the same names.
+            # A server that forgets the id looks like a late initial member to other clusters with the same names.
             await self.disk.sync_commit_now()
 
     def _on_new_leader(self) -> None:
@@ -562,7 +562,7 @@ class Driver:
 
     def _update_membership_view(self, configuration: core.Configuration) -> None:
         self.membership_view = membership_view_of(
-            self.state.id, self._first_members, configuration, self.replica, self.state.log
+            self.state.id, self._recorded_members, configuration, self.replica, self.state.log
         )
         self.transport.set_membership_view(self.membership_view)
         if self.state.id in configuration.removed:

@@ -17,7 +17,7 @@ ones at worst cause an unnecessary election.
 """
 
 LEADERLESS_ELECTION_TIMEOUTS = 3
-"""Time without a leader after which a server doubts its membership view. An ordinary election is over sooner."""
+"""Time without a leader after which a server stops trusting its membership view. An ordinary election ends sooner."""
 
 
 class Timers:

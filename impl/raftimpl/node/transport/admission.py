@@ -63,7 +63,7 @@ def require_same_kind_of_id(handshake: Handshake, own: Members, awaits_id: bool)
     if (own.unique_id and sender_lacks_id) or (handshake.unique_id and lacks_id):
         raise PeerError(
             f"{own.me.name} belongs to another cluster with the same names: an earlier version has bootstrapped only"
-            " one of them. All first members of a new cluster need the same version"
+            " one of them. All initial members of a new cluster need the same version"
         )
 
 
@@ -120,7 +120,7 @@ def require_new_initial_member(
     """Require that a server which is about to bootstrap a cluster was never a running member of this one.
 
     A majority of such servers would form a second, empty cluster. They are also recognized by their URLs: after a
-    restore or a change of members, their options give them other ids.
+    restore or a membership change, their options give them other ids.
     """
     is_same_cluster = cluster_id == own.cluster_id
     if is_same_cluster and initial_member.number in view.configuration.removed:

@@ -389,11 +389,11 @@ class TcpTransport:
         url = await self._dialer.confirm(sender, handshake.token)
         name = admission.name_of(sender)
         me = self._dialer.own.me.name
-        # The epochs of an unknown guest are not recorded: the real member with its number would be refused for good.
-        is_stranger = (
+        # The epochs of an unknown guest are not recorded: the real member with its number would be refused permanently.
+        is_unknown_guest = (
             not self._dialer.is_known_at(sender.number, url) and self._directory.epoch_of(sender.number) is None
         )
-        if not (is_stranger or await self._directory.accept_peer(sender.number, handshake.epochs)):
+        if not (is_unknown_guest or await self._directory.accept_peer(sender.number, handshake.epochs)):
             raise protocol.DistrustedError(  # the directory of this server may also be the old copy
                 f"{me} has seen {name} with another data directory, or with a newer state of this one: {name} or {me}"
                 " has an old data directory, and has lost votes or entries. Stop that server, and restore its directory"

@@ -323,7 +323,7 @@ def problems(options: ServerOptions) -> Iterator[str]:  # noqa: C901 - one condi
 
 
 def initial_cluster(options: ServerOptions) -> dict[str, list[Url]]:
-    """Return the peer URLs of the first members, by name."""
+    """Return the peer URLs of the initial members, by name."""
     initial = options.initial_cluster or f"{options.name}={options.initial_advertise_peer_urls}"
     option = "initial-cluster" if options.initial_cluster else "initial-advertise-peer-urls"
     found: dict[str, list[Url]] = {}

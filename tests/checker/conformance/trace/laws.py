@@ -373,7 +373,7 @@ def the_configuration_is_the_one_applied_last(_: Cluster, seen: Seen, event: Eve
     require(conf in seen.confs, f"{event['conf']} is shown")
 
 
-def one_change_of_the_membership_at_a_time(cluster: Cluster, seen: Seen, event: Event) -> None:
+def one_membership_change_at_a_time(cluster: Cluster, seen: Seen, event: Event) -> None:
     """Thesis, section 4.1; raft.go, pendingConfIndex."""
     if event["name"] == "ChangeConf":
         pending = [change for change in seen.proposed if change["name"] == "ChangeConf"]
@@ -396,8 +396,8 @@ def changes_are_applied_in_order_when_committed(cluster: Cluster, seen: Seen, ev
     require(new == voters_after(old, change), f"{sorted(new)} does not come of {change} in {sorted(old)}")
 
 
-def the_first_members_are_the_same_everywhere(cluster: Cluster, seen: Seen, event: Event) -> None:
-    """bootstrap.go: a server that is told its first members begins in term 1, with a committed entry for each."""
+def the_initial_members_are_the_same_everywhere(cluster: Cluster, seen: Seen, event: Event) -> None:
+    """bootstrap.go: a server that is told its initial members begins in term 1, with a committed entry for each."""
     if not boots(seen, event) or event["name"] != "ApplyConfChange":
         return
     (old, _), new = seen.confs[0], frozenset(event["prop"]["cc"].get("newconf", ()))
@@ -407,7 +407,7 @@ def the_first_members_are_the_same_everywhere(cluster: Cluster, seen: Seen, even
     members = cluster.first_members
     require(place >= len(members) or members[place] == added, f"{added}, and elsewhere {members}")
     if len(new) == event["log"]:
-        require(len(members) <= len(new), f"{len(new)} first members, and elsewhere {members}")
+        require(len(members) <= len(new), f"{len(new)} initial members, and elsewhere {members}")
 
 
 def shown(event: Event) -> tuple[Any, ...]:
@@ -441,9 +441,9 @@ LAWS: tuple[Law, ...] = (
     a_leader_counts_what_it_has_acknowledged_itself,
     a_heartbeat_commits_what_the_follower_has,
     the_configuration_is_the_one_applied_last,
-    one_change_of_the_membership_at_a_time,
+    one_membership_change_at_a_time,
     changes_are_applied_in_order_when_committed,
-    the_first_members_are_the_same_everywhere,
+    the_initial_members_are_the_same_everywhere,
 )
 
 

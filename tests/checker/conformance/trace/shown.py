@@ -61,7 +61,7 @@ class Cluster:
         self.logs: dict[int, list[int]] = {}
         """By term, the log of its leader: the terms of its entries."""
         self.changes: list[tuple[int, Event]] = []
-        """The changes of the membership, by index, as the leaders have appended them: the lowest that they may have."""
+        """The membership changes, by index, as the leaders have appended them: the lowest that they may have."""
         self.first_members: list[str] = []
         self.relied: dict[str, int] = {}
         """What each server has acknowledged, as far as somebody has received it."""
@@ -88,7 +88,7 @@ def has_entry(terms: list[int], index: int, term: int) -> bool:
 
 
 def boots(seen: Seen, event: Event) -> bool:
-    """Whether an event belongs to setting up a server with its first members."""
+    """Whether an event belongs to setting up a server with its initial members."""
     begins = event["name"] == "BecomeFollower" and (seen.term, event["state"]["term"], seen.log) == (0, 1, 0)
     return seen.boots or (begins and seen.received is None)
 

@@ -64,7 +64,7 @@ def lines(election_every: int = ELECTION_EVERY) -> Iterator[str]:
 
 
 def beginning(server: Server) -> Iterator[str]:
-    """A server is set up with its first members."""
+    """A server is set up with its initial members."""
     yield server.event("InitState")
     yield server.event("BecomeFollower")
     server.term = 1

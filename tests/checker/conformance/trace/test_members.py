@@ -54,12 +54,12 @@ def snapshot(index: int, members: Record) -> Record:
 LEADS = [start("a", ALONE), start("b"), of_a("timeout", 1, "leader", 1, 1, ALONE, log=log(0, FIRST))]
 ADDED = [*LEADS, of_a("propose", 1, "leader", 2, 2, WITH_LEARNER, log=log(1, ADD))]
 REMOVED = [*ADDED, of_a("propose", 1, "leader", 3, 3, ALONE, log=log(2, REMOVE))]
-"""The first members are in force again."""
+"""The initial members are in force again."""
 
 RESTARTED = [*REMOVED, of_a("start", 1, "follower", 3, 3, ALONE)]
 
 LEGAL = {
-    "a restart and an election after the first members return": [
+    "a restart and an election after the initial members return": [
         *RESTARTED, of_a("timeout", 2, "candidate", 3, 3, ALONE)],
     "another change after that": [
         *RESTARTED,
@@ -80,11 +80,11 @@ LEGAL = {
     "it restarts from this snapshot": [
         *ADDED, sends(snapshot(1, ALONE), 2, 2), of_b(snapshot(1, ALONE), 1, 1, ALONE),
         step("b", "start", state(1, None, "follower", 1, 1, configuration=ALONE))],
-    "a new server installs a snapshot with the first members again": [
+    "a new server installs a snapshot with the initial members again": [
         *REMOVED, sends(snapshot(3, ALONE), 3, 3), of_b(snapshot(3, ALONE), 3, 3, ALONE)],
     "a leader appends a change, and steps down in the same step": [
         *LEADS, of_a("propose", 1, "follower", 1, 2, None, log=log(1, PROMOTE))],
-    "a new server starts with the first members": [start("a", ALONE), start("b", ALONE)],
+    "a new server starts with the initial members": [start("a", ALONE), start("b", ALONE)],
     "a new server knows no members before the first change": [
         *ADDED, step("b", "start", state(0, None, "follower", 0, 0, configuration=NOBODY)),
         sends(append("ab", 1, (0, 0), [FIRST], 1), 2, 2),
@@ -143,7 +143,7 @@ def test_applying_late_excuses_nothing_else(name: str, tmp_path: Path) -> None:
     assert [difference.condition for difference in judgement.unsafe] == [name], str(judgement)
 
 
-def test_a_new_server_needs_a_quorum_of_the_first_members(tmp_path: Path) -> None:
+def test_a_new_server_needs_a_quorum_of_the_initial_members(tmp_path: Path) -> None:
     campaign = [start("a"), start("b", NOBODY), step("b", "timeout", state(1, "b", "candidate", 0, 0), ask("ba", 1))]
     voted = [gets(ask("ba", 1), state(1, "b", "follower", 0, 0), vote("ab", 1))]
     leads = state(1, "b", "leader", 0, 0)
@@ -260,7 +260,7 @@ class EtcdTrace:
 
 @pytest.mark.parametrize("applies_again", [False, True])
 @pytest.mark.parametrize("index", [1, 2, 3])
-def test_etcd_restarts_and_snapshots_after_the_first_members_return(
+def test_etcd_restarts_and_snapshots_after_the_initial_members_return(
     applies_again: bool, index: int, tmp_path: Path
 ) -> None:
     events = EtcdTrace()

@@ -236,7 +236,7 @@ MORE = {
     "a pre-vote that nobody has asked for": (
         [step("b", "other", FOLLOWS, vote("bc", 2, "PreVoteResponse"))], "HandleRequestPreVote", "differs"),
     "a pre-vote of a leader": ([step("a", "other", LEADS, ask("ab", 2, 1, 1, "PreVote"))], "RequestPreVote", "differs"),
-    "a change of the membership of no leader": (
+    "a membership change of no leader": (
         [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, CHANGE))], "HandleAppendEntries", "differs"),
     "a change of what is not committed": (
         [step("a", "propose", state(1, "a", "leader", 1, 2, configuration=FOUR), log=log(1, CHANGE))],
@@ -301,7 +301,7 @@ def test_an_unknown_rule_is_not_allowed(tmp_path: Path, capsys: pytest.CaptureFi
     assert "the format etcd does not support --allow" in capsys.readouterr().err
 
 
-def test_a_change_while_one_is_under_way(tmp_path: Path) -> None:
+def test_a_change_while_one_is_in_flight(tmp_path: Path) -> None:
     steps = [step("a", "propose", state(1, "a", "leader", 1, 3), log=log(2, OTHER_CHANGE))]
     judgement = judged(tmp_path, [header(learners=["d"]), *MEMBERSHIP[:-5], *steps], strict=True)
     assert judgement.rejection is not None

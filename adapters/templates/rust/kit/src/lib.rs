@@ -10,7 +10,7 @@ use std::fmt::Debug;
 pub use cluster::serve;
 pub use words::{Body, Entry, Members, State};
 
-/// The name of a server. The first members are 1, 2 and so on; spares follow.
+/// The name of a server. The initial members are 1, 2 and so on; spares follow.
 pub type Id = u64;
 
 /// An implementation of Raft.
@@ -23,7 +23,7 @@ pub struct Library {
     pub left_out: Vec<&'static str>,
     /// "duplicating", "unordered" or "fifo".
     pub network: &'static str,
-    /// "applied" or "appended": when a change of the members counts.
+    /// "applied" or "appended": when a membership change counts.
     pub configuration_from: &'static str,
 }
 

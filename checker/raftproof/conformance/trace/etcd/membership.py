@@ -39,7 +39,7 @@ class Configurations:
         self._first_members: list[str] = []
         """The members that the bootstrap adds, in order."""
         self._in_force: dict[int, TraceConfiguration] = {}
-        """The members after the change at each index; at 0, the first members."""
+        """The members after the change at each index; at 0, the initial members."""
 
     def apply(self, event: EtcdEvent, node: EtcdServer) -> list[Alternative]:
         """Put a configuration in force: the event shows the state before, and the voters after.
@@ -71,7 +71,7 @@ class Configurations:
     def note_in_force(self, server: Server) -> None:
         """Record the configuration after each change. It must be the same on all servers.
 
-        The first members are excluded: only servers that join later add them one by one.
+        The initial members are excluded: only servers that join later add them one by one.
         """
         index = server.applied
         if index < max(1, len(self._first_members)):
@@ -93,10 +93,10 @@ class Configurations:
         """Raise Refused if other servers began with other members."""
         known = self._in_force.setdefault(0, members)
         if known != members:
-            raise Refused("Bootstrap", f"its first members are {members}, but others began with {known}")
+            raise Refused("Bootstrap", f"its initial members are {members}, but others began with {known}")
 
     def _bootstrap_member(self, event: EtcdEvent, node: EtcdServer) -> Alternative:
-        """Bootstrap a server with a log that adds its first members: one committed entry for each, in term 1."""
+        """Bootstrap a server with a log that adds its initial members: one committed entry for each, in term 1."""
         added = bootstrapped_member(event, node)
         count = event.log
         position = len(node.bootstrapped)
@@ -109,7 +109,7 @@ class Configurations:
         if position + 1 == count:
             node.phase = StartPhase.RUNNING
             if len(self._first_members) != count:
-                raise Refused("Bootstrap", f"there are {count} first members, but others have {self._first_members}")
+                raise Refused("Bootstrap", f"there are {count} initial members, but others have {self._first_members}")
             self._require_first(members)
             self._in_force[count] = members
 

@@ -91,7 +91,7 @@ class StartPhase(Enum):
     FRESH = auto()
     """It is a follower with an empty log. Its next event shows whether it is bootstrapped."""
     BOOTSTRAP = auto()
-    """It gets its first members, one in each event."""
+    """It gets its initial members, one in each event."""
     RESTARTING = auto()
     """It has started after a crash, and has not shown its term and vote yet."""
     RUNNING = auto()
@@ -132,7 +132,7 @@ class EtcdServer(msgspec.Struct):
     changes: tuple[tuple[SingleChange, ...], ...] = ()
     """The proposed membership changes that it will append next."""
     bootstrapped: tuple[str, ...] = ()
-    """The first members that it has got so far."""
+    """The initial members that it has got so far."""
     restored: frozenset[str] | None = None
     """The voters after a restart, once an event has shown them."""
 
@@ -143,7 +143,7 @@ class EtcdServer(msgspec.Struct):
         self.alternatives = alternatives
         self.number += 1
         if self.phase is StartPhase.BOOTSTRAP:
-            return  # only the complete set of first members is ever written to disk
+            return  # only the complete set of initial members is ever written to disk
         number, latest = self.versions[-1]
         if len(alternatives) == len(latest) == 1 and alternatives[0].server is latest[0].server:
             return

@@ -98,7 +98,7 @@ HARMLESS = (
     harmless(
         "step-aside-again",
         without_guard(STEP_ASIDE, "it is a candidate or leads"),
-        "A follower steps aside, and is a follower.",
+        "A follower steps down, and is a follower.",
         "Nothing changes.",
     ),
 )

@@ -293,7 +293,7 @@ TERMS = (
     mutant(
         "step-aside-clears-vote",
         with_assignments(STEP_ASIDE, voted[n].becomes(FALSE)),
-        "A leader that steps aside forgets that it voted for itself.",
+        "A leader that steps down forgets that it voted for itself.",
         ("Votes Are Remembered",),
         "Leaders Hear No Other Leader",
     ),

@@ -187,7 +187,7 @@ def restart_between_votes(run: Cluster) -> None:
 
 
 def step_aside_and_vote(run: Cluster) -> None:
-    """A leader steps aside and votes for another, with its own heartbeat still in transit."""
+    """A leader steps down and votes for another, with its own heartbeat still in transit."""
     run.campaign(2)
     run.elect(0, 1)
     run.send(0, 0, 0)
