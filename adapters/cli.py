@@ -31,7 +31,7 @@ examples:
   python -m adapters liferaft --script figure-8
   python -m adapters templates/go --check-adapter
 
-exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 5 differs
+exit codes: 0 accept, 1 reject, 2 invalid arguments or a failed build, 3 inconclusive, 5 deviates
 """
 
 

@@ -1,4 +1,4 @@
-"""The answers of `raftproof judge`: accept, differs, reject or inconclusive, with their reasons and assumptions.
+"""The answers of `raftproof judge`: accept, deviates, reject or inconclusive, with their reasons and assumptions.
 
 An accept covers everything that was read; nothing is skipped. The answer is inconclusive, with the reason, if a limit
 was reached or the recording has too little data.
@@ -11,19 +11,19 @@ from typing import Any
 from raftproof.verdict import Verdict
 
 UNSAFE_MEANS = (
-    "unsafe: the proof needs the condition, so a longer run may violate a property; --allow accepts only its own name"
+    "unsafe: the proof needs the guard, so a longer run may violate a property; --allow accepts only its own name"
 )
 
 
 @dataclass(frozen=True)
-class Rejection:
+class Violation:
     """The first event that no correct system could show.
 
     Attributes:
         where: The number of the event, and its line.
         event: A description of the event.
         rule: The violated property, or action of the specification.
-        reason: The condition that is false.
+        reason: The guard that is false.
         before: The known state before the event.
         after: The state or result that the event reports.
     """
@@ -45,19 +45,19 @@ class Rejection:
 
 
 @dataclass(frozen=True)
-class Difference:
-    """A kind of events that the specification does not know, although no property of Raft is violated.
+class Deviation:
+    """Events in which one guard of the specification is false, although no property of Raft is violated.
 
     Attributes:
         first: The first of these events.
-        condition: The name of the false condition, as `--allow` takes it.
-        is_unsafe: Whether the proof of Raft's safety needs this condition.
+        guard: The name of the false guard, as `--allow` takes it.
+        is_unsafe: Whether the proof of Raft's safety needs this guard.
         count: The number of these events.
         is_allowed: Whether the caller accepts them.
     """
 
-    first: Rejection
-    condition: str
+    first: Violation
+    guard: str
     is_unsafe: bool
     count: int = 1
     is_allowed: bool = False
@@ -67,9 +67,7 @@ class Difference:
         kind = "unsafe" if self.is_unsafe else "harmless"
         allowed = ", allowed" if self.is_allowed else ""
         times = f"{self.count:,} times, first in" if self.count > 1 else "once, in"
-        return (
-            f"{self.condition} ({kind}{allowed}): {first.rule}: {first.reason} ({times} {first.where}): {first.event}"
-        )
+        return f"{self.guard} ({kind}{allowed}): {first.rule}: {first.reason} ({times} {first.where}): {first.event}"
 
 
 @dataclass(frozen=True)
@@ -78,15 +76,15 @@ class Judgement:
 
     Attributes:
         subject: What was judged, such as the name of a file.
-        checked: How many events were judged; for a rejection, those before the rejected one.
+        checked: How many events were judged; after a violation, only those before it.
         unit: The word for them: "events", "operations" or "steps".
         against: The specification or model.
         assumptions: What the answer depends on, besides the recording.
-        rejection: The first event that violates a property, if there is one.
-        why: The reason if the answer is inconclusive; otherwise "".
+        violation: The first event that violates a property, if there is one.
+        inconclusive_reason: The reason if the answer is inconclusive; otherwise "".
         details: Further facts for the report, in order. A tuple gets a line for each item.
         seconds: How long it took.
-        differences: The differences from the specification that violate no property.
+        deviations: The deviations from the specification that violate no property.
     """
 
     subject: str
@@ -94,20 +92,20 @@ class Judgement:
     unit: str
     against: str
     assumptions: tuple[str, ...] = ()
-    rejection: Rejection | None = None
-    why: str = ""
+    violation: Violation | None = None
+    inconclusive_reason: str = ""
     details: Mapping[str, Any] = field(default_factory=dict)
     seconds: float = 0.0
-    differences: tuple[Difference, ...] = ()
+    deviations: tuple[Deviation, ...] = ()
 
     @property
     def verdict(self) -> Verdict:
-        """The answer: a rejection counts more than a reason `why`, and that more than differences."""
-        if self.rejection:
+        """The answer: a violation counts more than an `inconclusive_reason`, and that more than deviations."""
+        if self.violation:
             return "reject"
-        if self.why:
+        if self.inconclusive_reason:
             return "inconclusive"
-        return "accept" if all(difference.is_allowed for difference in self.differences) else "differs"
+        return "accept" if all(deviation.is_allowed for deviation in self.deviations) else "deviates"
 
     @property
     def is_accepted(self) -> bool:
@@ -115,35 +113,35 @@ class Judgement:
         return self.verdict == "accept"
 
     @property
-    def unsafe(self) -> tuple[Difference, ...]:
-        """The differences from conditions that the proof needs, also the allowed ones."""
-        return tuple(difference for difference in self.differences if difference.is_unsafe)
+    def unsafe(self) -> tuple[Deviation, ...]:
+        """The deviations from guards that the proof needs, also the allowed ones."""
+        return tuple(deviation for deviation in self.deviations if deviation.is_unsafe)
 
     def __str__(self) -> str:
         return "\n".join(self._lines())
 
     def _summary(self, counted: str) -> str:
-        if self.rejection:
-            return self.rejection.where
-        passed = f"no property violated in {counted}" if self.differences else f"all {counted} are allowed"
-        summary = self.why or passed
-        names = [f"{one.condition} (allowed)" if one.is_allowed else one.condition for one in self.unsafe]
+        if self.violation:
+            return self.violation.where
+        passed = f"no property violated in {counted}" if self.deviations else f"all {counted} are allowed"
+        summary = self.inconclusive_reason or passed
+        names = [f"{one.guard} (allowed)" if one.is_allowed else one.guard for one in self.unsafe]
         return f"unsafe: {', '.join(names)}; {summary}" if names else summary
 
     def _lines(self) -> Iterator[str]:
         """Yield the report line by line; the first line has the answer."""
         counted = f"{self.checked:,} {self.unit}"
         yield f"{self.verdict.upper()}: {self.subject}: {self._summary(counted)} ({self.seconds:.1f} s)"
-        if self.rejection:
-            yield from self.rejection.lines()
+        if self.violation:
+            yield from self.violation.lines()
             if self.checked:
-                yield f"  the {counted} before it " + ("violate no property" if self.differences else "are allowed")
-        elif self.why:
+                yield f"  the {counted} before it " + ("violate no property" if self.deviations else "are allowed")
+        elif self.inconclusive_reason:
             yield f"  {counted} were checked before that"
-        if self.differences:
-            yield "differences from the specification:"
-            yield from (f"  {difference}" for difference in self.differences)
-        if self.unsafe and not self.rejection:
+        if self.deviations:
+            yield "deviations from the specification:"
+            yield from (f"  {deviation}" for deviation in self.deviations)
+        if self.unsafe and not self.violation:
             yield UNSAFE_MEANS
         yield f"checked against {self.against}"
         yield from (f"assuming {assumption}" for assumption in self.assumptions)
@@ -160,6 +158,6 @@ def document_of(judgement: Judgement) -> dict[str, Any]:
     return {
         "verdict": judgement.verdict,
         **{field.name: getattr(judgement, field.name) for field in fields(Judgement)},
-        "why": judgement.why or None,
+        "inconclusive_reason": judgement.inconclusive_reason or None,
         "seconds": round(judgement.seconds, 3),
     }

@@ -3,7 +3,7 @@
 from typing import Literal
 
 Verdict = Literal[
-    "holds", "proved", "accept", "not violated", "violated", "refuted", "reject", "inconclusive", "vacuous", "differs"
+    "holds", "proved", "accept", "not violated", "violated", "refuted", "reject", "inconclusive", "vacuous", "deviates"
 ]
 """The answer to a question.
 
@@ -19,5 +19,5 @@ the other answers:
 
 - inconclusive: a limit was reached, or the input has too little evidence. It is never a pass.
 - vacuous: nothing is violated, but only because an expected situation never occurs.
-- differs: a judged implementation leaves the specification, but no property is violated.
+- deviates: a judged implementation leaves the specification, but no property is violated.
 """

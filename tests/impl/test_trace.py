@@ -167,8 +167,8 @@ def test_a_wrong_walk_is_rejected(tmp_path: Path) -> None:
     arguments = ["simulate", "--mutant", "truncate-always", "--servers", "3", "--seed", "1", "--trace", str(file)]
     main([*arguments, "--steps", "2000", "--walks", "1", "--property", "Election Safety"])
     judgement = judge_trace(file, strict=True)
-    assert judgement.rejection is not None
-    assert judgement.rejection.rule == "HandleAppendEntries"
+    assert judgement.violation is not None
+    assert judgement.violation.rule == "HandleAppendEntries"
 
 
 WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers", "100", "--quorum-timeouts", "50"]
@@ -215,6 +215,6 @@ def test_wrong_walks_with_snapshots_are_rejected(mutant: str, tmp_path: Path) ->
     options = ["--mutant", mutant, "--servers", "3", "--seed", seed, "--property", "Election Safety"]
     main(["simulate", *WALK, "--steps", "3000", "--transfers", "50", *options, "--trace", str(file)])
     judgement = judge_trace(file, strict=True)
-    assert judgement.rejection is not None
-    assert judgement.rejection.rule == REJECTED[mutant]
-    assert judge_trace(file).verdict in ("reject", "differs")
+    assert judgement.violation is not None
+    assert judgement.violation.rule == REJECTED[mutant]
+    assert judge_trace(file).verdict in ("reject", "deviates")

@@ -213,7 +213,7 @@ def test_errors_name_the_action_and_its_false_guard() -> None:
     evaluator = in_universe(RAFT, Script(figure_8))
     run = Cluster(evaluator, evaluator.initial())
     with pytest.raises(
-        GuardError, match=r"after 0 steps, Timeout\(n=3\) is not possible: the condition '3 is a Server' is false"
+        GuardError, match=r"after 0 steps, Timeout\(n=3\) is not possible: the guard '3 is a Server' is false"
     ):
         run.perform("Timeout", n=3)
     with pytest.raises(GuardError, match="'it leads' is false"):
@@ -320,7 +320,7 @@ def test_enabled_steps_are_those_that_no_guard_refuses(seed: int) -> None:
             domains = [evaluator.universe.domain(parameter.sort) for parameter in action.parameters]
             names = [parameter.name for parameter in action.parameters]
             tried = [ActionStep(action.name, dict(zip(names, values, strict=True))) for values in product(*domains)]
-            wanted = {str(s) for s in tried if evaluator.refusal(action, run.state, s.arguments) is None}
+            wanted = {str(s) for s in tried if evaluator.false_guard(action, run.state, s.arguments) is None}
             if action.name == "AppendEntries":
                 wanted = {text for text in wanted if f"m={unsent[0]}," in text}
             assert {str(step) for step in enabled.steps(action, run.state)} == wanted

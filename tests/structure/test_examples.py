@@ -33,7 +33,7 @@ BLOCK = re.compile(
     r"(?:(?:(?!^```|^#).)*?^```text\n(?P<shown>.*?)^```\n)?",
     re.DOTALL | re.MULTILINE,
 )
-FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DIFFERS|violated")
+FAILED = re.compile(r"VIOLATED|REFUTED|REJECT|DEVIATES|violated")
 INSTEAD = {
     "make run": "raftproof check",
     "make test": "true",  # this is one of its tests

@@ -82,7 +82,7 @@ GROUPS = {
       1  reject: the report has the first impossible event, and the rule that it breaks
       2  invalid options, or an unreadable file
       3  inconclusive: a limit was reached, or the recording has too little data
-      5  differs: some steps are not in the specification, but no property is violated
+      5  deviates: some steps are not in the specification, but no property is violated
     """,
     "snapshot": """Verify a backup, or begin a new cluster with it.
 

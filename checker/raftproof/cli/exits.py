@@ -5,7 +5,7 @@ VIOLATED = 1
 USAGE_ERROR = 2
 INCONCLUSIVE = 3
 VACUOUS = 4
-DIFFERS = 5
+DEVIATES = 5
 INTERNAL_ERROR = 70  # EX_SOFTWARE of sysexits.h
 
 EXIT_CODES = {
@@ -18,7 +18,7 @@ EXIT_CODES = {
     "reject": VIOLATED,
     "inconclusive": INCONCLUSIVE,
     "vacuous": VACUOUS,
-    "differs": DIFFERS,
+    "deviates": DEVIATES,
 }
 """The exit code for each verdict."""
 
@@ -28,6 +28,6 @@ MEANINGS = {
     USAGE_ERROR: "invalid options, configuration or file",
     INCONCLUSIVE: "inconclusive: a limit was reached, or Ctrl-C",
     VACUOUS: "vacuous: a situation that should occur never did",
-    DIFFERS: "differs: an implementation leaves the specification, but violates no property",
+    DEVIATES: "deviates: an implementation leaves the specification, but violates no property",
     INTERNAL_ERROR: "internal error",
 }

@@ -5,7 +5,7 @@ Start at `judge`. A file goes through these modules:
 - `loading` reads it in one of the `formats` as `events`, and chooses one of the `models` from the `catalogue`.
 - `parts` splits it by keys, and `linearizability` searches each part; `unique_values` is its shortcut.
   `sequential` searches all parts together.
-- `explanation` finds the few operations that cause a rejection, and `details` puts the `result` into words.
+- `explanation` finds the few operations that cause a violation, and `details` puts the `result` into words.
 """
 
 from raftproof.history.events import UNKNOWN, ClientCall, ClientEvent, ClientHistory, Operation

@@ -1,4 +1,4 @@
-"""The texts in the report about a history: the rejection, and the details below it."""
+"""The texts in the report about a history: the violation, and the details below it."""
 
 from collections.abc import Iterator, Sequence
 from typing import Any
@@ -15,7 +15,7 @@ from raftproof.history.models.base import INVARIANTS, Anomaly, Model
 from raftproof.history.parts import HistoryPart
 from raftproof.history.result import HistoryJudgement, JudgedPart
 from raftproof.history.values import short_text, text_of
-from raftproof.judgement import Rejection
+from raftproof.judgement import Violation
 
 MAX_STATES = 5
 MAX_KEYS = 5
@@ -28,8 +28,8 @@ Detail = tuple[str, Any]
 """A name and a value for `Judgement.details`."""
 
 
-def search_rejection(explanation: Explanation, model: Model, advice: str) -> Rejection:
-    """Return the rejection of a history that has no linearization."""
+def search_violation(explanation: Explanation, model: Model, advice: str) -> Violation:
+    """Return the violation of a history that has no linearization."""
     call = explanation.call
     keys = keys_text(explanation.part)
     place = f"line {call.completion_line}, {keys}" if keys else f"line {call.completion_line}"
@@ -37,7 +37,7 @@ def search_rejection(explanation: Explanation, model: Model, advice: str) -> Rej
     states = [model.show(state) for state in explanation.found.states(model)]
     if len(states) > MAX_STATES:
         states = [*states[:MAX_STATES], "others"]
-    return Rejection(
+    return Violation(
         where=f"{place}: {call.operation} by process {process_text(call.process)}",
         event=f"{call}, invoked in line {call.line}, completed in line {call.completion_line}",
         rule="linearizability",
@@ -47,10 +47,10 @@ def search_rejection(explanation: Explanation, model: Model, advice: str) -> Rej
     )
 
 
-def anomaly_rejection(anomaly: Anomaly, consistency: str) -> Rejection:
+def anomaly_violation(anomaly: Anomaly, consistency: str) -> Violation:
     call = anomaly.last_call
     where = f"line {call.completion_line or call.line}: anomaly {anomaly.name}"
-    return Rejection(where, call_line(call), consistency, anomaly.reason)
+    return Violation(where, call_line(call), consistency, anomaly.reason)
 
 
 def limit_text(judged: Sequence[JudgedPart], model: Model) -> str:
@@ -59,14 +59,14 @@ def limit_text(judged: Sequence[JudgedPart], model: Model) -> str:
     if not inconclusive:
         return ""
     first = inconclusive[0]
-    why = f"stopped at {first.found.why}"
+    reason = f"stopped at {first.found.inconclusive_reason}"
     if keys_text(first.part):
-        why += f" at {keys_text(first.part)}"
+        reason += f" at {keys_text(first.part)}"
     if len(inconclusive) > 1:
-        why += f", {len(inconclusive)} of {len(judged)} keys are inconclusive"
+        reason += f", {len(inconclusive)} of {len(judged)} keys are inconclusive"
     if INVARIANTS in model.consistencies:
-        why += "; the invariants hold (--consistency invariants)"
-    return why
+        reason += "; the invariants hold (--consistency invariants)"
+    return reason
 
 
 def keys_text(part: HistoryPart) -> str:
@@ -81,7 +81,7 @@ def keys_text(part: HistoryPart) -> str:
 
 
 def details(judgement: HistoryJudgement) -> Iterator[Detail]:
-    """Yield the evidence for a rejection, then figures that show what was judged."""
+    """Yield the evidence for a violation, then figures that show what was judged."""
     if judgement.anomaly:
         yield "operations of the anomaly", call_lines(judgement.anomaly.calls)
         if judgement.anomaly.cycles:

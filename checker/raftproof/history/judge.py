@@ -3,7 +3,7 @@
 After the history is loaded, three checks follow. The first that fails gives the verdict:
 
 1. The model looks for *anomalies*: violations that need no search for a linearization. They are rejected.
-2. The search looks for a linearization of each group of keys. If there is none, the rejection is explained.
+2. The search looks for a linearization of each group of keys. If there is none, the violation is explained.
 3. The model checks that the history has *evidence*. A dead cluster violates nothing, but is inconclusive.
 """
 
@@ -16,7 +16,7 @@ from typing import Any
 from raftproof.budget import Budget, LimitError, Limits, Progress
 from raftproof.errors import UsageError, unknown_name
 from raftproof.history.catalogue import require_names
-from raftproof.history.details import anomaly_rejection, details, limit_text, search_rejection
+from raftproof.history.details import anomaly_violation, details, limit_text, search_violation
 from raftproof.history.events import (
     UNKNOWN,
     ClientEvent,
@@ -82,7 +82,7 @@ def judge_history(
         consistency: One of the model's `consistencies`. By default, the strongest.
         initial: The initial value of the store, or of each key.
         independent: Whether Jepsen's values are pairs [key value]. By default, the history shows it.
-        shrink: Whether to find a minimal set of contradicting operations for a rejection.
+        shrink: Whether to find a minimal set of contradicting operations that explains a violation.
         max_configurations: The limit of the search's size; None for no limit.
         max_seconds: The limit of its time.
         max_memory: The limit of the whole process, in bytes.
@@ -134,7 +134,7 @@ def blank_judgement(history: ClientHistory, model: Model, consistency: str | Non
         unit="operations",
         against=f"the {model.name} model, for {aim}",
         assumptions=(*ASSUMPTIONS, *model.assumptions(), *history.assumptions),
-        why="" if history.calls else "the history has no operation that can be judged",
+        inconclusive_reason="" if history.calls else "the history has no operation that can be judged",
         model=model,
         history=history,
         consistency=consistency,
@@ -158,17 +158,17 @@ class HistoryJudge:
         If its times contradict the order of its lines, either may be wrong. Then both orders must give one verdict.
         """
         by_line = self._check_all(blank, shrink)
-        sorted_history = None if by_line.why else in_order_of_time(blank.history)
+        sorted_history = None if by_line.inconclusive_reason else in_order_of_time(blank.history)
         if sorted_history is None:
             return by_line
         by_time = self._check_all(replace(blank, history=sorted_history), shrink=False)
-        if by_time.why or by_time.verdict == by_line.verdict:
+        if by_time.inconclusive_reason or by_time.verdict == by_line.verdict:
             return by_line
-        why = (
+        reason = (
             f"the times go back: {by_line.verdict} in the order of the lines, {by_time.verdict} in that of the times; "
             "sort the events, or give each an :index"
         )
-        return replace(blank, checked=0, why=why)
+        return replace(blank, checked=0, inconclusive_reason=reason)
 
     def _check_all(self, blank: HistoryJudgement, shrink: bool) -> HistoryJudgement:
         model = blank.model
@@ -178,9 +178,9 @@ class HistoryJudge:
         if judgement.is_accepted and model.needs_search and judgement.consistency == LINEARIZABLE:
             judgement = self._check_linearizability(judgement, parts, shrink)
         if judgement.is_accepted:
-            why = model.lacks_evidence(history, judgement.consistency)
-            if why:
-                return replace(judgement, checked=0, why=why)
+            reason = model.lacks_evidence(history, judgement.consistency)
+            if reason:
+                return replace(judgement, checked=0, inconclusive_reason=reason)
         return judgement
 
     def _check_anomalies(self, judgement: HistoryJudgement, parts: Sequence[HistoryPart]) -> HistoryJudgement:
@@ -196,10 +196,10 @@ class HistoryJudge:
 
         try:
             for anomaly in self._anomalies(judgement, parts, count):
-                rejection = anomaly_rejection(anomaly, judgement.consistency)
-                return replace(judgement, checked=0, rejection=rejection, anomaly=anomaly)
+                violation = anomaly_violation(anomaly, judgement.consistency)
+                return replace(judgement, checked=0, violation=violation, anomaly=anomaly)
         except LimitError as limit:
-            return replace(judgement, checked=0, why=f"stopped at {limit}")
+            return replace(judgement, checked=0, inconclusive_reason=f"stopped at {limit}")
         return judgement
 
     def _anomalies(
@@ -229,7 +229,7 @@ class HistoryJudge:
         decided = [call for part, found in judged if found.linearizable is not None for call in part.calls]
         rejected = [each for each in judged if each.found.linearizable is False]
         if not rejected:
-            return replace(judgement, parts=judged, checked=len(decided), why=limit_text(judged, model))
+            return replace(judgement, parts=judged, checked=len(decided), inconclusive_reason=limit_text(judged, model))
 
         searcher = LimitedSearcher(steps, self.budget, MAX_EXPLANATION_STEPS)
         impossible = [first_impossible(part, found, searcher) for part, found in rejected]
@@ -242,7 +242,7 @@ class HistoryJudge:
             judgement,
             parts=judged,
             checked=sum(call.completed is not None and call.completed < first.position for call in decided),
-            rejection=search_rejection(first, model, advice),
+            violation=search_violation(first, model, advice),
             explanation=first,
         )
 

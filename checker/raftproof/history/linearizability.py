@@ -170,7 +170,7 @@ class SearchResult:
         furthest: Some of the configurations that have passed the most completions.
         blocked: If there is no linearization: the first operation whose completion no configuration passes.
         configurations: How many configurations the search has in memory.
-        why: The limit that stopped the search, or "".
+        inconclusive_reason: The limit that stopped the search, or "".
         is_searched: False if unique values gave the answer. `furthest` then has only an order.
     """
 
@@ -178,7 +178,7 @@ class SearchResult:
     furthest: Sequence[Configuration] = field(repr=False, compare=False)
     blocked: ClientCall | None = None
     configurations: int = 0
-    why: str = ""
+    inconclusive_reason: str = ""
     is_searched: bool = True
 
     @cached_property
@@ -221,17 +221,17 @@ def search_all(
             before = one_search.configurations
             # Even an easy group needs a configuration for each operation. It should finish in its first turn.
             result = one_search.resume(min(turn_size + len(groups[number]), before + left))
-            if result.linearizable is None and not result.why:
+            if result.linearizable is None and not result.inconclusive_reason:
                 result = one_search.with_shortcuts(result)
             results[number] = result
             left -= one_search.configurations - before
-            if result.linearizable is not None or result.why:
+            if result.linearizable is not None or result.inconclusive_reason:
                 del unfinished[number]
         if left <= 0 or any(result.linearizable is False for result in results.values()):
             break
         turn_size *= 2
     for number in unfinished:
-        results[number] = replace(results[number], why=f"max_configurations={max_configurations}")
+        results[number] = replace(results[number], inconclusive_reason=f"max_configurations={max_configurations}")
     return list(results.values())
 
 
@@ -274,12 +274,12 @@ class LinearizationSearch:
         end = len(self._known)
         while self.configurations < max_configurations:
             if self.configurations % CONFIGURATIONS_PER_CHECK == 0:
-                why = self._budget.limit_reached(self.configurations, 0, self._furthest_position, end)
-                if why:
-                    return SearchResult(None, furthest, configurations=self.configurations, why=why)
+                reason = self._budget.limit_reached(self.configurations, 0, self._furthest_position, end)
+                if reason:
+                    return SearchResult(None, furthest, configurations=self.configurations, inconclusive_reason=reason)
             found = next(self._reachable, None)
             if found is None:
-                return self._rejection()
+                return self._not_linearizable()
             self.configurations += 1
             if found.position < self._furthest_position:
                 continue
@@ -293,7 +293,7 @@ class LinearizationSearch:
                 return SearchResult(True, furthest, configurations=self.configurations)
         return SearchResult(None, furthest, configurations=self.configurations)
 
-    def _rejection(self) -> SearchResult:
+    def _not_linearizable(self) -> SearchResult:
         rest = (self._originals[call.number] for call in self._known[self._furthest_position :])
         blocked = next(call for call in rest if call.completed is not None)
         return SearchResult(False, self._furthest, blocked, configurations=self.configurations)
@@ -310,7 +310,7 @@ class LinearizationSearch:
                 end = Configuration(0, 0, INITIAL_STATE, 0, call, end)
             return SearchResult(blocked is None, [end], blocked, is_searched=False)
         if self._steps.model.is_plainly_stale(self._known[self._furthest_position], self._simplified):
-            return self._rejection()
+            return self._not_linearizable()
         return undecided
 
     @cached_property

@@ -25,7 +25,7 @@ class JudgedPart(NamedTuple):
 
 @dataclass(frozen=True, kw_only=True)
 class HistoryJudgement(Judgement):
-    """The answer about a history. `str()` gives the report. A rejection has either an `explanation` or an `anomaly`.
+    """The answer about a history. `str()` gives the report. A violation has either an `explanation` or an `anomaly`.
 
     Attributes:
         model: The model, with the initial value of this history.

@@ -60,7 +60,7 @@ class PlacedEntry(LogEntry):
     configuration: TraceConfiguration | None
 
 
-class Refused(Exception):  # noqa: N818 - a result of the judgement, not an error
+class StepViolation(Exception):  # noqa: N818 - a result of the judgement, not an error
     """Raised when an action is not possible, or a property is violated.
 
     Attributes:
@@ -70,18 +70,18 @@ class Refused(Exception):  # noqa: N818 - a result of the judgement, not an erro
     """
 
     def __init__(self, action: str, reason: str, guard: str = "") -> None:
-        super().__init__(f"{action} is refused: {reason}")
+        super().__init__(f"{action} is violated: {reason}")
         self.action = action
         self.reason = reason
         self.guard = guard or reason
 
 
-Differ = Callable[[Refused], None]
+OnDeviation = Callable[[StepViolation], None]
 """Receives each false condition. If it returns, the action is taken all the same."""
 
 
-def refuse(refusal: Refused) -> None:
-    raise refusal
+def raise_violation(violation: StepViolation) -> None:
+    raise violation
 
 
 class PartialDomain(Sequence[Any]):
@@ -182,12 +182,12 @@ class Actions:
         received: Fact | None,
         append: Append | None,
         arguments: dict[str, Any],
-        differ: Differ = refuse,
+        deviate: OnDeviation = raise_violation,
     ) -> tuple[Server, list[Fact]]:
         """Take the action `name` as server `n`; return its next state and the facts that it sends.
 
         `received` or `append` is the message that it receives; for the action AppendEntries, `append` is the sent one.
-        `arguments` are the action's other parameters. Each false guard is passed to `differ`.
+        `arguments` are the action's other parameters. Each false guard is passed to `deviate`.
         """
         action = ACTIONS[name]
         is_sending = name == raft.APPEND_ENTRIES.name
@@ -198,13 +198,13 @@ class Actions:
         bindings = {"n": n, **arguments}
         if append:
             bindings["m"] = append
-        if self._concrete.refusal(action, self._state, bindings) is not None:
+        if self._concrete.false_guard(action, self._state, bindings) is not None:
             for guard, formula in action.guard.items():
                 if not self._concrete.value(formula, self._state, **bindings):
-                    differ(Refused(name, f'the condition "{guard}" is false', guard))
+                    deviate(StepViolation(name, f'the guard "{guard}" is false', guard))
         changes = list(self._concrete.changes(action, self._state, bindings))
         if is_sending:
-            self._require_contents(changes, differ)
+            self._require_contents(changes, deviate)
         after, facts = changed(server, changes, self.reached)
         if after.log is not server.log:
             after = self.configured(after)
@@ -217,7 +217,7 @@ class Actions:
         members = server.configuration_at(server.log.last_change(server.log.last))
         return replace(server, configuration=members or server.configuration)
 
-    def _require_contents(self, changes: Iterable[Change], differ: Differ) -> None:
+    def _require_contents(self, changes: Iterable[Change], deviate: OnDeviation) -> None:
         """Check that a sent message has the contents that the action gives it."""
         for function, at, value in changes:
             contained = value if function.name == "append_sent" else self._state[function.name].get(at, None)
@@ -225,7 +225,7 @@ class Actions:
                 where = f" at {at[1]}" if len(at) > 1 else ""
                 field = function.name.removeprefix("append_").replace("_", " ") + where
                 reason = f"its {field} is {contained}, but the leader's is {value}"
-                differ(Refused(raft.APPEND_ENTRIES.name, reason, function.name))
+                deviate(StepViolation(raft.APPEND_ENTRIES.name, reason, function.name))
 
     def placed(self, server: Server, index: int) -> PlacedEntry:
         """Return an entry of a server's log with the facts that the specification attaches to it."""

@@ -13,7 +13,7 @@ from functools import partial
 from typing import Any
 
 from raftproof.oracle import steps as msg
-from raftproof.oracle.actions import Append, Fact, Refused
+from raftproof.oracle.actions import Append, Fact, StepViolation
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import Server
@@ -142,7 +142,7 @@ def act_as_leader(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
         sequence.become_leader()
     if log.first_difference(sequence.now.log) <= sequence.now.log.last:
         reason = f"the leader's log is {sequence.now.log}, but {log} is reported"
-        sequence.differ(Refused(properties.LEADER_APPEND_ONLY.name, reason, "log"))
+        sequence.deviate(StepViolation(properties.LEADER_APPEND_ONLY.name, reason, "log"))
         return
     for index in range(sequence.now.log.last + 1, log.last + 1):
         entry = log.entry(index)
@@ -233,12 +233,12 @@ def apply_reported(sequence: ActionSequence, step: TraceStep, log: Log) -> None:
 
 
 def require_equal(sequence: ActionSequence, state: TraceState, log: Log) -> None:
-    """Raise Refused unless the actions lead to the reported state."""
-    for refusal in unexplained_values(sequence, state, log):
-        raise refusal
+    """Raise StepViolation unless the actions lead to the reported state."""
+    for violation in unexplained_values(sequence, state, log):
+        raise violation
 
 
-def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) -> Iterator[Refused]:
+def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) -> Iterator[StepViolation]:
     """Yield a refusal for each reported value to which the actions do not lead."""
     now = sequence.now
     members = state.configuration
@@ -255,7 +255,9 @@ def unexplained_values(sequence: ActionSequence, state: TraceState, log: Log) ->
             yield sequence.mismatch(name, known, shown)
 
 
-def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]) -> Iterator[Refused]:
+def unexplained_counts(
+    sequence: ActionSequence, state: TraceState, matched: Mapping[str, int]
+) -> Iterator[StepViolation]:
     """Yield a refusal for votes that were not given, and for match indexes that were not acknowledged or go back.
 
     Lower values are allowed: a server that knows less can only do less. `matched` has the last match indexes of this
@@ -264,15 +266,15 @@ def unexplained_counts(sequence: ActionSequence, state: TraceState, matched: Map
     now = sequence.now
     if state.votes is not None and not state.votes <= now.votes_granted:
         reason = f"it counts a vote of {', '.join(sorted(state.votes - now.votes_granted))}"
-        yield Refused("HandleVote", reason, "votes")
+        yield StepViolation("HandleVote", reason, "votes")
     known = {**dict(now.match_index), sequence.n: now.log.last}
     for follower, index in (state.match or {}).items():
         if index > known.get(follower, 0):
             reason = f"match index {index} of {follower}, which has acknowledged {known.get(follower, 0)}"
-            yield Refused("HandleAcknowledgement", reason, "match index")
+            yield StepViolation("HandleAcknowledgement", reason, "match index")
         if index < matched.get(follower, 0):
             reason = f"the match index of {follower} goes back from {matched[follower]} to {index}"
-            yield Refused("HandleAcknowledgement", reason, "match index goes back")
+            yield StepViolation("HandleAcknowledgement", reason, "match index goes back")
 
 
 # Sent messages
@@ -305,7 +307,9 @@ def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
     term = sequence.now.current_term
     if not isinstance(message, (*PRE_VOTES, msg.Other)) and message.term != term:
         guard = "term of a refusal" if is_refusal(message) else "term of a message"
-        sequence.differ(Refused("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard))
+        sequence.deviate(
+            StepViolation("UpdateTerm", f"it sends a message of term {message.term} in term {term}", guard)
+        )
     if isinstance(message, MAY_TELL_COMMIT) and (message.commit or message.commit_term):
         sequence.take("TellCommitted", i=message.commit)
         sequence.require_sent("TellCommitted", Fact("told", (message.commit, message.commit_term, term)))
@@ -321,7 +325,7 @@ def check_sent(sequence: ActionSequence, message: msg.Message) -> None:
             check_snapshot(sequence, message)
         case msg.AppendEntriesResponse(success=True, index=index) if index > sequence.acknowledged_in(term):
             reason = f"it acknowledges index {index}, but its log matches up to {sequence.acknowledged_in(term)}"
-            sequence.differ(Refused("HandleAppendEntries", reason, "acknowledged index"))
+            sequence.deviate(StepViolation("HandleAppendEntries", reason, "acknowledged index"))
 
 
 def is_refusal(message: msg.Message) -> bool:
@@ -356,9 +360,9 @@ def check_snapshot(sequence: ActionSequence, message: msg.InstallSnapshot) -> No
     index = message.index
     if log.term_at(index) != message.index_term:
         reason = f"the entry at {index} has term {log.term_at(index)}, not {message.index_term}"
-        sequence.differ(Refused("AppendEntries", reason, "term of a snapshot"))
+        sequence.deviate(StepViolation("AppendEntries", reason, "term of a snapshot"))
     known = sequence.now.configuration_at(log.last_change(index))
     if message.configuration is not None and message.configuration != known:
         reason = f"the configuration at {index} is {known}, not {message.configuration}"
-        sequence.differ(Refused("Apply", reason, "configuration of a snapshot"))
+        sequence.deviate(StepViolation("Apply", reason, "configuration of a snapshot"))
     sequence.send_snapshot(message.term, index)

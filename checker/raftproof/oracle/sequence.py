@@ -10,7 +10,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from raftproof.oracle.actions import Actions, Append, Differ, Fact, Refused, refuse
+from raftproof.oracle.actions import Actions, Append, Fact, OnDeviation, StepViolation, raise_violation
 from raftproof.oracle.log import LogEntry
 from raftproof.oracle.server import AppliedConfiguration, Server, TermIndex
 from raftproof.oracle.steps import TraceConfiguration
@@ -51,16 +51,16 @@ class ActionSequence:
     Attributes:
         n: The name of the server, as in the specification.
         now: Its state after the actions so far.
-        differ: Receives each false condition; by default it raises it.
+        deviate: Receives each false condition; by default it raises it.
         led: Its last state as a leader, if it has stepped down in this step.
         sent_facts: The messages that the actions have sent.
         taken: The names of the actions, in order.
     """
 
-    def __init__(self, actions: Actions, n: str, server: Server, differ: Differ = refuse) -> None:
+    def __init__(self, actions: Actions, n: str, server: Server, deviate: OnDeviation = raise_violation) -> None:
         self.n = n
         self.now = server
-        self.differ = differ
+        self.deviate = deviate
         self.led: Server | None = None
         self.sent_facts: set[Fact] = set()
         self.taken: list[str] = []
@@ -69,7 +69,7 @@ class ActionSequence:
     def take(self, name: str, received: Fact | None = None, append: Append | None = None, **arguments: Any) -> None:
         """Take an action by its name: see `Actions.take`."""
         before = self.now
-        self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments, self.differ)
+        self.now, sent_facts = self._actions.take(name, self.n, before, received, append, arguments, self.deviate)
         if before.leader and not self.now.leader and name != raft.RESTART.name:
             self.led = before
         self.sent_facts.update(sent_facts)
@@ -82,31 +82,31 @@ class ActionSequence:
 
     def while_leading(self) -> "ActionSequence":
         """Return a sequence that begins before the server stepped down, this one if it did not."""
-        return self if self.led is None else ActionSequence(self._actions, self.n, self.led, self.differ)
+        return self if self.led is None else ActionSequence(self._actions, self.n, self.led, self.deviate)
 
     def allows(self, action: Callable[["ActionSequence"], None]) -> bool:
         """Return whether an action is possible now, without taking it."""
         try:
             action(ActionSequence(self._actions, self.n, self.now))
-        except Refused:
+        except StepViolation:
             return False
         return True
 
-    def mismatch(self, name: str, known: Any, reported: Any) -> Refused:
+    def mismatch(self, name: str, known: Any, reported: Any) -> StepViolation:
         """Return the refusal of a reported value: of the last action that has changed it, or should have."""
         changing = [action for action in self.taken if name in CHANGED_BY.get(action, ())]
         action = changing[-1] if changing else RULE_OF[name]
         by = f"after {', '.join(self.taken)}" if self.taken else "without any action"
         known = "none" if known is None else known
         reported = "none" if reported is None else reported
-        return Refused(action, f"{by} the {name} is {known}, but {reported} is reported", name)
+        return StepViolation(action, f"{by} the {name} is {known}, but {reported} is reported", name)
 
     def require_sent(self, action: str, fact: Fact) -> None:
         """Check that an action of this step sends this message."""
         if fact not in self.sent_facts:
             allowed = ", ".join(str(sent) for sent in self.sent_facts if sent.name == fact.name)
             reason = f"it sends {fact}, but its actions allow {allowed or 'none'}"
-            self.differ(Refused(action, reason, f"sent {fact.name}"))
+            self.deviate(StepViolation(action, reason, f"sent {fact.name}"))
 
     # Elections
 
@@ -174,7 +174,7 @@ class ActionSequence:
         change = self.now.log.change_at(index)
         self.take("Apply", i=index)
         if not self._actions.leads_to(change, known, members):
-            raise Refused("Apply", f"the change at {index} of {known} does not result in {members}", "result")
+            raise StepViolation("Apply", f"the change at {index} of {known} does not result in {members}", "result")
         past = (*self.now.configurations, AppliedConfiguration(index, members))
         self.now = replace(self.now, configuration=members, configurations=past)
 
@@ -201,7 +201,7 @@ class ActionSequence:
         match = dict(self.now.match_index).get(to, 0)
         if commit > match:
             reason = f"a heartbeat says that {commit} entries are committed, but {to} is known to have {match}"
-            self.differ(Refused("AppendEntries", reason, "heartbeat"))
+            self.deviate(StepViolation("AppendEntries", reason, "heartbeat"))
         return self.send(Append(term, self.n, log.term_at(commit), log.part(commit, commit), commit))
 
     def send_snapshot(self, term: int, index: int) -> Append:

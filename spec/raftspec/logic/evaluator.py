@@ -69,7 +69,7 @@ class Evaluator:
     def default(self, function: Function) -> Value:
         return self.universe.domain(function.result)[0]
 
-    def refusal(self, action: Action, state: State, arguments: Mapping[str, Value]) -> str | None:
+    def false_guard(self, action: Action, state: State, arguments: Mapping[str, Value]) -> str | None:
         """Return the name of the first false guard, or None if the action is enabled."""
         scope = Scope(state, EMPTY, dict(arguments))
         for name, guard in action.guard.items():

@@ -370,7 +370,7 @@ def test_mutants_lists_and_runs(tmp_path: Path, capsys: pytest.CaptureFixture[st
             "BecomeLeader",
             "BecomeLeader",
             None,
-            'BecomeLeader is refused: the condition "a quorum of its configuration agrees" is false',
+            'BecomeLeader is violated: the guard "a quorum of its configuration agrees" is false',
         ),
         (None, None, None, None),
     ]

@@ -53,7 +53,7 @@ def test_reject_with_pictures_and_json(tmp_path: Path, capsys: pytest.CaptureFix
     document = json.loads(out)
     assert document["schema"] == "raftproof/1"
     assert document["verdict"] == "reject"
-    assert document["rejection"]["where"].startswith("line 6")
+    assert document["violation"]["where"].startswith("line 6")
     assert document["details"]["outcomes that contradict each other, for any outcomes of the other operations"]
     assert "<svg" in svg.read_text(encoding="utf-8")
 
@@ -104,11 +104,11 @@ def hard_history() -> list[ClientEvent]:
 def test_a_limit_makes_it_inconclusive() -> None:
     judgement = judge_history(hard_history(), model="keyvalue", max_configurations=20_000)
     assert judgement.verdict == "inconclusive"
-    assert judgement.why == 'stopped at max_configurations=20000 at key "k"'
+    assert judgement.inconclusive_reason == 'stopped at max_configurations=20000 at key "k"'
     assert 20_000 <= judgement.details["configurations"] <= 20_002
     judgement = judge_history(hard_history(), model="keyvalue", max_seconds=0.2)
     assert judgement.verdict == "inconclusive"
-    assert judgement.why == 'stopped at max_seconds=0.2 at key "k"'
+    assert judgement.inconclusive_reason == 'stopped at max_seconds=0.2 at key "k"'
     assert judgement.checked == 0
     assert judge_history(hard_history(), model="keyvalue", max_memory=1 << 20).verdict == "inconclusive"
 

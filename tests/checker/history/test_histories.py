@@ -49,9 +49,9 @@ def judge(name: str, model: Any = None) -> Any:
 def test_the_verdict(name: str, model: str | None, line: int | None) -> None:
     judgement = judge(name, model)
     assert judgement.verdict == ("accept" if line is None else "reject"), str(judgement)
-    if judgement.rejection:
-        assert judgement.rejection.where.startswith(f"line {line}"), str(judgement)
-        assert judgement.rejection.rule == "linearizability"
+    if judgement.violation:
+        assert judgement.violation.where.startswith(f"line {line}"), str(judgement)
+        assert judgement.violation.rule == "linearizability"
 
 
 def test_the_table_has_every_file() -> None:
@@ -83,9 +83,9 @@ def test_failed_operations_are_counted() -> None:
 def test_a_reject_tells_states_and_contradiction() -> None:
     judgement = judge("stale-read.log")
     assert judgement.checked == 2
-    assert judgement.rejection is not None
-    assert judgement.rejection.before == {"state": "2"}
-    assert judgement.rejection.after == {"result": "1"}
+    assert judgement.violation is not None
+    assert judgement.violation.before == {"state": "2"}
+    assert judgement.violation.after == {"result": "1"}
     text = str(judgement)
     assert "process 0: write 1 (lines 1-2)" in text
     assert "process 0: write 2 (lines 3-4)" in text

@@ -29,8 +29,8 @@ def write(key: Any, value: Any) -> list[ClientEvent]:
 
 def reason(events: list[ClientEvent], **options: Any) -> str:
     judgement = judge_history(events, model="register", **options)
-    assert judgement.rejection is not None
-    return judgement.rejection.reason.partition("this outcome")[2]
+    assert judgement.violation is not None
+    return judgement.violation.reason.partition("this outcome")[2]
 
 
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

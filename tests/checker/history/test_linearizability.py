@@ -85,7 +85,7 @@ def test_a_limit_of_configurations() -> None:
     )
     limited = search(calls, ModelSteps(KeyValue()), NO_LIMIT, max_configurations=1000)
     assert limited.linearizable is None
-    assert limited.why == "max_configurations=1000"
+    assert limited.inconclusive_reason == "max_configurations=1000"
 
 
 def test_groups_share_a_limit_of_configurations() -> None:
@@ -101,5 +101,5 @@ def test_groups_share_a_limit_of_configurations() -> None:
     groups = [part.calls for part in parts_of(KeyValue(), calls)]
     results = search_all(groups, ModelSteps(KeyValue()), NO_LIMIT, max_configurations=40_000)
     assert [result.linearizable for result in results] == [None, None, True]
-    assert {result.why for result in results[:2]} == {"max_configurations=40000"}
+    assert {result.inconclusive_reason for result in results[:2]} == {"max_configurations=40000"}
     assert 40_000 <= sum(result.configurations for result in results) <= 40_010

@@ -173,7 +173,7 @@ def test_the_verdict_is_that_of_the_oracle(name: str, data: st.DataObject) -> No
             operation, result = running.pop(pid)
             recorded = with_output(recorded, pid, Return(result))
             history.append(ClientEvent("ok", pid, operation[0], result=result))
-    assert has_linearization(MODELS[name](""), recorded) == (judge_history(history, model=name).rejection is None)
+    assert has_linearization(MODELS[name](""), recorded) == (judge_history(history, model=name).violation is None)
 
 
 def test_equal_values_and_keys_of_different_types_are_told_apart() -> None:

@@ -71,15 +71,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a timeout that asks for no votes": (follower(), ElectionTimeout(), candidate(), (), None),
     "a leader does not time out": (
         leader(1, (NO_OP,), (1, 0, 0)), ElectionTimeout(), candidate(2, (NO_OP,)), (),
-        'Timeout is refused: the condition "it does not lead" is false',
+        'Timeout is refused: the guard "it does not lead" is false',
     ),
     "a timeout that skips a term": (
         follower(), ElectionTimeout(), candidate(2), to_all(RequestVote(2, 0, 0)),
-        'UpdateTerm is refused: the condition "some server has started an election in it" is false',
+        'UpdateTerm is refused: the guard "some server has started an election in it" is false',
     ),
     "a timeout that votes for another": (
         follower(), ElectionTimeout(), replace(candidate(), voted_for=1), (),
-        'UpdateTerm is refused: the condition "some server has started an election in it" is false',
+        'UpdateTerm is refused: the guard "some server has started an election in it" is false',
     ),
     "a request that shows a longer log": (
         follower(), ElectionTimeout(), candidate(), to_all(RequestVote(1, 1, 1)),
@@ -96,13 +96,13 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a message that is ignored": (follower(), from_1(RequestVote(1, 0, 0)), follower(), (), None),
     "a vote for another candidate": (
         follower(1, voted_for=2), from_1(RequestVote(1, 0, 0)), follower(1, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is refused: the condition "the server has not voted for another" is false',
+        'HandleRequestVote is refused: the guard "the server has not voted for another" is false',
     ),
     "a vote for a stale log": (
         follower(1, (NO_OP,)), from_1(RequestVote(2, 0, 0)), follower(2, (NO_OP,), voted_for=1),
         (Send(1, RequestVoteResponse(2, True)),),
         "HandleRequestVote is refused: "
-        'the condition "the candidate\'s log is at least as up to date as the server\'s" is false',
+        'the guard "the candidate\'s log is at least as up to date as the server\'s" is false',
     ),
     "a vote that is not recorded": (
         follower(1), from_1(RequestVote(1, 0, 0)), follower(1), (Send(1, VOTE),),
@@ -114,7 +114,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a vote in the past": (
         follower(2), from_1(RequestVote(1, 0, 0)), follower(2, voted_for=1), (Send(1, VOTE),),
-        'HandleRequestVote is refused: the condition "the candidate asks in the server\'s term" is false',
+        'HandleRequestVote is refused: the guard "the candidate asks in the server\'s term" is false',
     ),
     "a vote that is taken back": (
         follower(1, voted_for=1), HeartbeatTimeout(), follower(1), (),
@@ -138,15 +138,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a follower that counts a vote": (
         follower(1), from_1(VOTE), leader(1, (NO_OP,), (1, 0, 0)), (),
-        'BecomeLeader is refused: the condition "it is a candidate" is false',
+        'BecomeLeader is refused: the guard "it is a candidate" is false',
     ),
     "a leader that nobody elected": (
         follower(1), HeartbeatTimeout(), leader(1, (), (0, 0, 0)), (),
-        'BecomeLeader is refused: the condition "it is a candidate" is false',
+        'BecomeLeader is refused: the guard "it is a candidate" is false',
     ),
     "a leader without a quorum": (
         candidate(), HeartbeatTimeout(), leader(1, (), (0, 0, 0)), (),
-        'BecomeLeader is refused: the condition "a quorum of its configuration agrees" is false',
+        'BecomeLeader is refused: the guard "a quorum of its configuration agrees" is false',
     ),
     "a new leader that knows too much": (
         candidate(), from_1(VOTE), leader(1, (), (0, 0, 1)), (),
@@ -170,7 +170,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a leader that stays through a newer term": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(RequestVoteResponse(2, False)),
         replace(leader(2, (NO_OP,), (1, 0, 0)), voted_for=None), (),
-        'BecomeLeader is refused: the condition "it is a candidate" is false',
+        'BecomeLeader is refused: the guard "it is a candidate" is false',
     ),
     # The leader
     "a client's request": (
@@ -186,7 +186,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry of another term": (
         leader(1, (NO_OP,), (1, 0, 0)), ClientRequest(b"w1"), leader(1, (NO_OP, OF_TERM_2), (2, 0, 0)), (),
-        'ClientRequest is refused: the condition "the entry is of its term" is false',
+        'ClientRequest is refused: the guard "the entry is of its term" is false',
     ),
     "a follower's own entry": (
         follower(1), ClientRequest(b"w1"), follower(1, (W1,)), (),
@@ -199,7 +199,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries that are not in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (NO_OP, W1))),
-        'AppendEntries is refused: the condition "the entries are a part of its log" is false',
+        'AppendEntries is refused: the guard "the entries are a part of its log" is false',
     ),
     "entries other than in the log": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
@@ -214,11 +214,11 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "a commit index that the leader does not know": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0)),
         to_all(AppendEntries(1, 0, 0, (NO_OP,), 1)),
-        'AppendEntries is refused: the condition "the index is at most its commit index" is false',
+        'AppendEntries is refused: the guard "the index is at most its commit index" is false',
     ),
     "a follower that sends entries": (
         follower(1), HeartbeatTimeout(), follower(1), to_all(HEARTBEAT),
-        'AppendEntries is refused: the condition "it leads" is false',
+        'AppendEntries is refused: the guard "it leads" is false',
     ),
     "an acknowledgement that commits": (
         leader(1, (NO_OP,), (1, 0, 0)), from_1(ACK), leader(1, (NO_OP,), (1, 1, 0), 1),
@@ -242,15 +242,15 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "an entry that no quorum has": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 1), (),
-        'AdvanceCommitIndex is refused: the condition "a quorum of its configuration agrees" is false',
+        'AdvanceCommitIndex is refused: the guard "a quorum of its configuration agrees" is false',
     ),
     "an entry of an earlier term that a quorum has": (
         leader(2, (NO_OP,), (1, 0, 0)), from_1(AppendEntriesResponse(2, True, 1)), leader(2, (NO_OP,), (1, 1, 0), 1),
-        (), 'AdvanceCommitIndex is refused: the condition "the entry is of the leader\'s own term" is false',
+        (), 'AdvanceCommitIndex is refused: the guard "the entry is of the leader\'s own term" is false',
     ),
     "a leader that commits what it has not": (
         leader(1, (NO_OP,), (1, 0, 0)), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 0, 0), 2), (),
-        'AdvanceCommitIndex is refused: the condition "the leader has the entry" is false',
+        'AdvanceCommitIndex is refused: the guard "the leader has the entry" is false',
     ),
     "a leader's commit index that goes back": (
         leader(1, (NO_OP,), (1, 1, 1), 1), HeartbeatTimeout(), leader(1, (NO_OP,), (1, 1, 1)), (),
@@ -288,7 +288,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "entries after an entry of another term": (
         follower(2, (NO_OP,)), from_1(AppendEntries(2, 1, 2, (OF_TERM_2,))), follower(2, (NO_OP, OF_TERM_2)),
         (Send(1, AppendEntriesResponse(2, True, 2)),),
-        'HandleAppendEntries is refused: the condition "its log has the entry before the new ones" is false',
+        'HandleAppendEntries is refused: the guard "its log has the entry before the new ones" is false',
     ),
     "entries of an old leader": (
         follower(2), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(2, (NO_OP,)),
@@ -306,7 +306,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     "an acknowledgement of more than the message has": (
         follower(1, (NO_OP, W1)), from_1(AppendEntries(1, 0, 0, (NO_OP,))), follower(1, (NO_OP, W1)),
         (Send(1, AppendEntriesResponse(1, True, 2)),),
-        'AcknowledgeCommitted is refused: the condition "it knows as much to be committed" is false',
+        'AcknowledgeCommitted is refused: the guard "it knows as much to be committed" is false',
     ),
     "an acknowledgement that nobody asked for": (
         follower(1, (NO_OP,)), HeartbeatTimeout(), follower(1, (NO_OP,)), (Send(1, ACK),),
@@ -358,7 +358,7 @@ STEPS: dict[str, tuple[ServerState, Any, ServerState, tuple[Send, ...], str | No
     ),
     "a crash that leaves more of a commit index than there was": (
         follower(1, (NO_OP, W1), commit_index=1), Crash(), follower(1, (NO_OP, W1), commit_index=2), (),
-        'Restart is refused: the condition "the new commit index is at most the old one" is false',
+        'Restart is refused: the guard "the new commit index is at most the old one" is false',
     ),
 }  # fmt: skip
 """Steps of server 0: from a state, by an input, to a state, with messages; and why it is none of Raft."""

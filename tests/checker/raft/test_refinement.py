@@ -36,7 +36,7 @@ from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS
 from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raft_system, safety
 from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess, whole
-from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, refused_at
+from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
 from raftproof.raft.system import Observer, permute_raft
 from raftspec.logic import Kind, functions_in
 from raftspec.proof import RAFT
@@ -115,25 +115,25 @@ def test_a_torn_step_refines_its_visible_prefix_and_a_restart(name: str) -> None
     assert step is not None
     assert Refinement(3).explanation(before, given_, step) is None
     control = step._replace(state=node(replace(server, current_term=0, log=Log((OF_TERM_2,)))))
-    assert Refinement(3).refusal(before, given_, control) is not None
+    assert Refinement(3).violation(before, given_, control) is not None
 
 
 LOST: dict[str, tuple[ServerState, int, Any, str]] = {
     "a vote": (
         follower(), 1, from_1(RequestVote(1, 0, 0)),
-        "Restart is refused: after UpdateTerm, HandleRequestVote, Restart the term is 1, but 0 is reported",
+        "Restart is violated: after UpdateTerm, HandleRequestVote, Restart the term is 1, but 0 is reported",
     ),
     "requests for votes": (
         follower(), 1, ElectionTimeout(),
-        "Restart is refused: after Timeout, RequestVote, Restart the term is 1, but 0 is reported",
+        "Restart is violated: after Timeout, RequestVote, Restart the term is 1, but 0 is reported",
     ),
     "an acknowledgement": (
         follower(1), 1, from_1(AppendEntries(1, 0, 0, (NO_OP,))),
-        "Restart is refused: after HandleAppendEntries, Restart the last index is 1, but 0 is reported",
+        "Restart is violated: after HandleAppendEntries, Restart the last index is 1, but 0 is reported",
     ),
     "an entry": (
         leader(1, (NO_OP,), (1, 0, 0)), 1, ClientRequest(b"w1"),
-        "Restart is refused: after ClientRequest, AppendEntries, Restart the last index is 2, but 1 is reported",
+        "Restart is violated: after ClientRequest, AppendEntries, Restart the last index is 2, but 1 is reported",
     ),
 }  # fmt: skip
 
@@ -169,7 +169,7 @@ def test_a_mutant_is_refused_at_the_action_that_it_names(mutant: Mutant) -> None
     assert is_refused_as_expected(mutant, refined)
     found = refined.counterexample
     if found is not None and not raises:
-        assert refused_at(found) == mutant.refused
+        assert violated_action(found) == mutant.refused
         assert mutant.refused in (found.explanation or "")
 
 
@@ -278,53 +278,53 @@ def forgets_its_vote(before: Node, input: Any, step: Step) -> Step:
 BROKEN: dict[str, tuple[type[Raft] | Change, Bounds, str, str]] = {
     "acknowledges its own last index": (
         AcknowledgesItsOwnLog, Bounds(terms=1, entries=1), "AcknowledgeCommitted",
-        'AcknowledgeCommitted is refused: the condition "it knows as much to be committed" is false',
+        'AcknowledgeCommitted is violated: the guard "it knows as much to be committed" is false',
     ),
     "appends entries twice": (
         AppendsTwice, Bounds(terms=1, entries=0), "HandleAppendEntries",
-        "HandleAppendEntries is refused: after UpdateTerm, HandleAppendEntries the last index is 1, but 2 is "
+        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the last index is 1, but 2 is "
         "reported",
     ),
     "keeps what conflicts": (
         KeepsConflicts, Bounds(terms=2, entries=0), "HandleAppendEntries",
-        "HandleAppendEntries is refused: after UpdateTerm, HandleAppendEntries the log is [1-1: term 2], but "
+        "HandleAppendEntries is violated: after UpdateTerm, HandleAppendEntries the log is [1-1: term 2], but "
         "[1-1: term 1] is reported",
     ),
     "votes for everybody": (
         VotesForAll, Bounds(terms=1, entries=0), "HandleRequestVote",
-        'HandleRequestVote is refused: the condition "the server has not voted for another" is false',
+        'HandleRequestVote is violated: the guard "the server has not voted for another" is false',
     ),
     "commits alone": (
         CommitsAlone, Bounds(terms=1, entries=0), "AdvanceCommitIndex",
-        'AdvanceCommitIndex is refused: the condition "a quorum of its configuration agrees" is false',
+        'AdvanceCommitIndex is violated: the guard "a quorum of its configuration agrees" is false',
     ),
     "appends an entry of the next term": (
         AppendsForTheNextTerm, Bounds(terms=1, entries=0), "ClientRequest",
-        'ClientRequest is refused: the condition "the entry is of its term" is false',
+        'ClientRequest is violated: the guard "the entry is of its term" is false',
     ),
     "remembers what was committed": (
         RemembersCommits, Bounds(terms=1, entries=0, crashes=1), "Restart",
-        'Restart is refused: the condition "the new commit index is at most the old one" is false',
+        'Restart is violated: the guard "the new commit index is at most the old one" is false',
     ),
     "votes without recording it": (
         votes_without_recording, Bounds(terms=1, entries=0), "HandleRequestVote",
-        "HandleRequestVote is refused: after UpdateTerm, HandleRequestVote the vote is s0, but none is reported",
+        "HandleRequestVote is violated: after UpdateTerm, HandleRequestVote the vote is s0, but none is reported",
     ),
     "sends a commit index beyond its own": (
         commits_too_much, Bounds(terms=1, entries=0), "AppendEntries",
-        'AppendEntries is refused: the condition "the index is at most its commit index" is false',
+        'AppendEntries is violated: the guard "the index is at most its commit index" is false',
     ),
     "sends entries that it has not": (
         sends_what_it_lacks, Bounds(terms=1, entries=0), "AppendEntries",
-        'AppendEntries is refused: the condition "the entries are a part of its log" is false',
+        'AppendEntries is violated: the guard "the entries are a part of its log" is false',
     ),
     "leads without resetting match_index": (
         leads_without_resetting, Bounds(terms=1, entries=0), "HandleAcknowledgement",
-        "HandleAcknowledgement is refused: match index 1 of s1, which has acknowledged 0",
+        "HandleAcknowledgement is violated: match index 1 of s1, which has acknowledged 0",
     ),
     "forgets its vote for itself": (
         forgets_its_vote, Bounds(terms=2, entries=0), "UpdateTerm",
-        'UpdateTerm is refused: the condition "some server has started an election in it" is false',
+        'UpdateTerm is violated: the guard "some server has started an election in it" is false',
     ),
 }  # fmt: skip
 """More bugs, no table of known ones has them: rules, or steps changed after the fact."""
@@ -342,7 +342,7 @@ def test_more_bugs_are_refused(name: str) -> None:
     change, bounds, action, text = BROKEN[name]
     found = check(broken_system(change, bounds), [refines(bounds.servers)]).counterexample
     assert found is not None
-    assert (refused_at(found), found.explanation) == (action, text)
+    assert (violated_action(found), found.explanation) == (action, text)
 
 
 # The implementation

@@ -320,8 +320,8 @@ def test_the_first_guard_that_is_not_true_is_named() -> None:
     state = RAFT_IN_SMALL.initial()
     timeout = RAFT.action("Timeout")
     request = RAFT.action("ClientRequest")
-    assert RAFT_IN_SMALL.refusal(timeout, state, {"n": 0}) is None
-    assert RAFT_IN_SMALL.refusal(request, state, {"n": 0, "e": Entry(1)}) == "it leads"
+    assert RAFT_IN_SMALL.false_guard(timeout, state, {"n": 0}) is None
+    assert RAFT_IN_SMALL.false_guard(request, state, {"n": 0, "e": Entry(1)}) == "it leads"
 
 
 def test_a_value_outside_of_the_universe_is_an_error() -> None:

@@ -116,7 +116,7 @@ def test_every_fault_is_found(etcd_raft: Path, fault: str) -> None:
     command = [str(etcd_raft), "lockstep", "-message-size", "0", "-fault", fault]
     for seed in (1, 2):
         judgement = judge_lockstep(command, servers=3, steps=4000, seed=seed, network="unordered")
-        assert judgement.verdict in ("reject", "differs"), f"seed {seed}: {judgement}"
+        assert judgement.verdict in ("reject", "deviates"), f"seed {seed}: {judgement}"
 
 
 @pytest.mark.parametrize("option", OPTIONS)

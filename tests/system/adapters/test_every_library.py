@@ -20,7 +20,7 @@ FIGURE_8 = {
     "little_raft": ("inconclusive", "does not support crash"),
     "noraft": ("inconclusive", NO_OP_TRAVELS_ALONG),
     "pysyncobj": ("inconclusive", NO_OP_TRAVELS_ALONG),
-    "raftos": ("differs", "keep-vote-in-a-newer-term"),
+    "raftos": ("deviates", "keep-vote-in-a-newer-term"),
 }
 """The verdict and a part of the report, as in docs/findings/README.md. The other libraries are accepted."""
 

@@ -29,14 +29,14 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 
 def test_three_servers_differ(command: Sequence[str]) -> None:
     judgement = judge_lockstep(command, steps=400, seed=1)
-    assert judgement.verdict == "differs", str(judgement)
+    assert judgement.verdict == "deviates", str(judgement)
     assert judgement.unsafe, str(judgement)
 
 
 def test_five_servers_are_rejected(command: Sequence[str]) -> None:
     judgement = judge_lockstep(command, 5, seed=1)
     assert judgement.verdict == "reject", str(judgement)
-    assert judgement.rejection.rule == "Acknowledged Entries Stay"
+    assert judgement.violation.rule == "Acknowledged Entries Stay"
 
 
 def diverge(cluster: ScriptedCluster, stale: str) -> None:

@@ -65,9 +65,9 @@ def test_a_vote_that_is_half_written_is_found(hashicorp_raft: Path, tmp_path: Pa
     for _ in range(8):
         trace = recording(hashicorp_raft, tmp_path, "-duration", "2s", "-loss", "0.1", "-crash-while-voting", "1")
         judgement = judge_trace(trace, strict=True)
-        if judgement.rejection:
-            assert "receives RequestVote" in judgement.rejection.event
-            assert "it keeps its vote for" in judgement.rejection.reason
+        if judgement.violation:
+            assert "receives RequestVote" in judgement.violation.event
+            assert "it keeps its vote for" in judgement.violation.reason
             return
     pytest.fail("no recording shows it")
 

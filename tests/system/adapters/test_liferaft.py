@@ -30,7 +30,7 @@ def test_an_injected_fault_is_noticed(command: Sequence[str]) -> None:
 def test_it_is_rejected(command: Sequence[str]) -> None:
     judgement = judge_lockstep(command, seed=1)
     assert judgement.verdict == "reject", str(judgement)
-    assert judgement.rejection.rule == "Acknowledged Entries Stay"
+    assert judgement.violation.rule == "Acknowledged Entries Stay"
 
 
 def test_a_candidate_without_a_committed_entry_is_elected(reproduction: Reproduction) -> None:

@@ -8,13 +8,13 @@ from tests.system.adapters.support import ask_among, deliver_oldest
 
 
 def test_it_is_rejected() -> None:
-    rejection = judge_lockstep(adapter("little_raft"), servers=4, steps=800, seed=1).rejection
+    rejection = judge_lockstep(adapter("little_raft"), servers=4, steps=800, seed=1).violation
     assert rejection is not None
     assert rejection.rule == "Acknowledged Entries Stay"
 
 
 def test_a_single_server_is_rejected_only_with_an_injected_fault() -> None:
-    assert judge_lockstep(adapter("little_raft"), 1, 100, seed=1, strict=True).rejection is None
+    assert judge_lockstep(adapter("little_raft"), 1, 100, seed=1, strict=True).violation is None
     assert judge_lockstep(with_fault("lower-commit", adapter("little_raft")), 1, 100, seed=1).verdict == "reject"
 
 

@@ -18,7 +18,7 @@ def test_fixed_members_violate_no_property(servers: int) -> None:
 
 def test_its_commits_with_half_of_the_voters_are_unsafe() -> None:
     judgement = judge_lockstep(adapter("microraft"), 4, 400, seed=1)
-    assert "commit-without-a-quorum" in [difference.condition for difference in judgement.unsafe], str(judgement)
+    assert "commit-without-a-quorum" in [difference.guard for difference in judgement.unsafe], str(judgement)
 
 
 def test_the_suite_rejects_both_safety_bugs() -> None:

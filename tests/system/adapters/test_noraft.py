@@ -24,7 +24,7 @@ def test_it_differs_only_in_known_conditions(servers: int) -> None:
 
 def test_its_early_changes_are_not_allowed_by_their_action() -> None:
     judgement = judge_lockstep(adapter("noraft", "--compact"), 5, 1200, seed=1, spares=2, allow=["ChangeConfiguration"])
-    assert judgement.verdict == "differs"
+    assert judgement.verdict == "deviates"
     assert "unsafe: change-before-an-own-commit" in str(judgement).splitlines()[0]
 
 

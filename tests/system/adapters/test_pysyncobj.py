@@ -90,7 +90,7 @@ def match_index_goes_back(cluster: ScriptedCluster) -> None:
 
 SCHEDULES = {
     commit_index_goes_back: "the commit index is 1, but 0 is reported",
-    old_term_is_committed: 'the condition "the entry is of the leader\'s own term" is false',
+    old_term_is_committed: 'the guard "the entry is of the leader\'s own term" is false',
     match_index_goes_back: "the match index of 3 goes back from 1 to 0",
 }
 
@@ -203,7 +203,7 @@ def test_the_newest_version_is_accepted_without_late_answers(options: tuple[str,
 def test_every_fault_is_found(fault: str) -> None:
     correct = command(NEW, "--journal", "--discard-late-answers")
     judgement = judge_lockstep(with_fault(fault, correct), steps=2000, seed=1, runs=20)
-    assert judgement.verdict in ("reject", "differs"), str(judgement)
+    assert judgement.verdict in ("reject", "deviates"), str(judgement)
 
 
 def test_the_adapter_passes_the_questions() -> None:
@@ -214,4 +214,4 @@ def test_the_adapter_passes_the_questions() -> None:
 def test_random_requests_deliver_a_late_answer() -> None:
     """A fifo network may hold a message back for many terms, as long as no later one overtakes it."""
     judgement = judge_lockstep(command(NEW), steps=3000, seed=2)
-    assert [each.condition for each in judgement.differences] == ["count-acknowledgements-nobody-sent"]
+    assert [each.guard for each in judgement.deviations] == ["count-acknowledgements-nobody-sent"]

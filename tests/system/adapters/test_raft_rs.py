@@ -91,7 +91,7 @@ def test_it_is_accepted(option: str, servers: int) -> None:
 @pytest.mark.parametrize("fault", FAULTS)
 def test_every_fault_is_found(fault: str) -> None:
     judgement = judge_lockstep(with_fault(fault, adapter("raft_rs")), steps=2000, seed=1, runs=20)
-    assert judgement.verdict in ("reject", "differs"), str(judgement)
+    assert judgement.verdict in ("reject", "deviates"), str(judgement)
 
 
 @pytest.mark.parametrize("option", OPTIONS)

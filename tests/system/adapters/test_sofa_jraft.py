@@ -20,14 +20,14 @@ def test_it_is_accepted_without_snapshots_and_changes(servers: int) -> None:
 def test_snapshots_differ_harmlessly() -> None:
     judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, allow=["refuse-and-keep-entries"])
     assert judgement.is_accepted, str(judgement)
-    assert judgement.differences
+    assert judgement.deviations
 
 
 def test_the_proof_does_not_cover_its_commits_during_a_change() -> None:
     actions = ["RefuseAppendEntries", "AdvanceCommitIndex"]
     judgement = judge_lockstep(adapter("sofa_jraft", "--compact"), 3, 1200, seed=1, spares=2, allow=actions)
-    assert judgement.verdict == "differs", str(judgement)
-    assert [difference.condition for difference in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
+    assert judgement.verdict == "deviates", str(judgement)
+    assert [difference.guard for difference in judgement.unsafe] == ["commit-by-the-members-of-the-entry"]
 
 
 def test_a_fault_is_found() -> None:

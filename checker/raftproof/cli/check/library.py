@@ -111,7 +111,7 @@ def library_rows(result: LibraryResult) -> Iterator[str]:
         advice = "Leave a field out of the hash only if no step depends on it."
         yield from row("hashes", f"states that look alike differ mostly in {', '.join(result.multiplying)}.\n{advice}")
     if result.differences:
-        yield from row("differs", f"harmlessly, or as allowed: {', '.join(result.differences)}")
+        yield from row("deviates", f"harmlessly, or as allowed: {', '.join(result.differences)}")
 
 
 def doubt_lines(line: str) -> list[str]:
@@ -153,6 +153,6 @@ def library_document(result: LibraryResult, left_out: Sequence[str]) -> dict[str
         "audited_steps": result.audited,
         "doubt": list(result.doubt) or None,
         "multiplying_fields": list(result.multiplying),
-        "differences": list(result.differences),
+        "deviations": list(result.differences),
         "left_out": list(left_out),
     }

@@ -11,7 +11,7 @@ from raftproof.judgement import Judgement, document_of
 UNREADABLE = "unreadable"
 """Takes the place of a verdict if a file is invalid. The other files are still judged."""
 
-WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "differs", "accept")
+WORST_FIRST = ("reject", UNREADABLE, "inconclusive", "deviates", "accept")
 
 
 class FileReport(NamedTuple):
@@ -34,7 +34,7 @@ def judged_file(judgement: Judgement) -> FileReport:
 
 
 def unreadable_file(file: str, error: FormatError) -> FileReport:
-    document = {"verdict": UNREADABLE, "subject": file, "why": str(error), "seconds": 0}
+    document = {"verdict": UNREADABLE, "subject": file, "inconclusive_reason": str(error), "seconds": 0}
     return FileReport(document, f"UNREADABLE: {error}")
 
 

@@ -92,7 +92,7 @@ def lockstep(
       1  reject
       2  invalid options, or an adapter that breaks the protocol
       3  inconclusive: a limit was reached, or too little happened
-      5  differs: some steps are not in the specification, but no property is violated
+      5  deviates: some steps are not in the specification, but no property is violated
 
     Examples:
       raftproof judge lockstep --adapter ./adapter --check-adapter

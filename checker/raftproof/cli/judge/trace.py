@@ -40,7 +40,7 @@ def trace(
       1  reject
       2  invalid options, or an unreadable file
       3  inconclusive: the trace has too little data
-      5  differs: some steps are not in the specification, but no property is violated
+      5  deviates: some steps are not in the specification, but no property is violated
 
     Examples:
       raftproof judge trace cluster.jsonl

@@ -60,7 +60,7 @@ def results_table(rows: Sequence[CheckedMutant]) -> str:
             row.mutant.bounds.in_short(),
             verdict,
             str(found.length) if found else "",
-            row.refused_at or "",
+            row.violated_action or "",
             f"{result.states:,}",
             f"{result.seconds:.1f}",
         )
@@ -99,7 +99,7 @@ def mutant_document(row: CheckedMutant, counterexample: dict[str, Any] | None) -
         "refused": mutant.refused,
         "invisible": mutant.invisible or None,
         "as_expected": row.is_as_expected,
-        "refused_at": row.refused_at,
+        "refused_at": row.violated_action,
         "explanation": refusal.explanation if refusal else None,
         "result": result_document(row.result, RaftLabels(), counterexample),
     }

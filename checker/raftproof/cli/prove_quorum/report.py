@@ -295,7 +295,7 @@ def plan_headline(result: PlanResult) -> str:
     if result.plan:
         return f"PROVED: the plan '{result.plan.name}' is safe, and {goal} at every step."
     if result.verdict == "inconclusive":
-        return f"INCONCLUSIVE: no plan was found, but there may be one: {result.why}."
+        return f"INCONCLUSIVE: no plan was found, but there may be one: {result.inconclusive_reason}."
     return f"REFUTED: there is no safe plan that {goal} at every step."
 
 

@@ -33,7 +33,7 @@ from raftproof.engine import Counterexample, Mode, PropertyResult, Result, check
 from raftproof.engine.checking import verdict_of
 from raftproof.engine.partitions import Partition
 from raftproof.engine.symmetry import AsymmetryError
-from raftproof.judgement import Rejection
+from raftproof.judgement import Violation
 from raftproof.model import Deliver, Kind, Network, Step
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
@@ -244,7 +244,7 @@ class LibraryExploration:
             # The judge of traces remembers less than a whole state, so it does not see every violation.
             reason = properties.CATALOGUE[found.violated].description.removesuffix(".")
             where = f"step {len(run.trace)}"
-            run.rejection = Rejection(where, str(run.trace[-1]), found.violated, f'"{reason}" is false now')
+            run.rejection = Violation(where, str(run.trace[-1]), found.violated, f'"{reason}" is false now')
         else:
             lines = [f"The exploration has found a violation of {found.error or found.violated}."]
             lines.append('But the same requests in lockstep violate nothing. Expected the same steps as in "run".')

@@ -19,7 +19,7 @@ from raftproof.conformance.lockstep.run import mismatches
 from raftproof.conformance.trace.alone import Past, ServerJudge
 from raftproof.model import DEFER, Deferral, Deliver, Network, Send, Step
 from raftproof.oracle import steps as msg
-from raftproof.oracle.actions import Refused
+from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, Node, changed, command, joint_changes, members_in
@@ -279,7 +279,7 @@ class LibrarySteps:
         require_matching(node.state.server, move, report)
         try:
             past, contents = self.judge.judge(node.past, view.log, report.steps, content)
-        except Refused as refusal:
+        except StepViolation as refusal:
             is_property = refusal.action in properties.CATALOGUE
             name = refusal.action if is_property else properties.REFINES_THE_SPECIFICATION.name
             raise ViolationError(f"{name}: {refusal.reason}") from None

@@ -22,7 +22,7 @@ from raftproof.conformance.lockstep.recovery import deliver_all, recovers
 from raftproof.conformance.lockstep.run import LockstepRun
 from raftproof.conformance.lockstep.scheduler import MAX_CRASH_AFTER
 from raftproof.conformance.lockstep.sent_messages import SentMessage
-from raftproof.judgement import Judgement, Rejection
+from raftproof.judgement import Judgement, Violation
 from raftproof.model import Network
 from raftproof.oracle.steps import AppendEntries, TraceStep
 
@@ -306,7 +306,9 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
         scripts.begin()
     except InconclusiveError as error:  # each question would wait as long
         why = f"{error}; does the adapter flush its output after each line?"
-        return Judgement(adapter.name, 0, "questions", "the protocol", why=why, seconds=time.monotonic() - started)
+        return Judgement(
+            adapter.name, 0, "questions", "the protocol", inconclusive_reason=why, seconds=time.monotonic() - started
+        )
     results: dict[str, str] = {}
     rejection = None
     why = ""
@@ -316,7 +318,7 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
             results[text] = "yes"
         except FAILURES as error:
             results[text] = f"NO: {error}\n    advice: {advice}"
-            rejection = rejection or Rejection(f"question {number}", text, "Adapter", str(error))
+            rejection = rejection or Violation(f"question {number}", text, "Adapter", str(error))
         except InconclusiveError as error:
             results[text] = f"NOT ASKED: {error}"
             why = why or str(error)
@@ -329,8 +331,8 @@ def check_adapter(adapter: Adapter, network: Network | None = None, allow: Colle
         passed,
         "questions",
         "the protocol",
-        rejection=rejection,
-        why=why,
+        violation=rejection,
+        inconclusive_reason=why,
         details=results,
         seconds=seconds,
     )

@@ -115,7 +115,7 @@ def judge_adapter(
     run = outcome.last
     why = outcome.why
     if run is None:
-        return Judgement(f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, why=why)
+        return Judgement(f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, inconclusive_reason=why)
     details = request_details(outcome)
 
     if not outcome.rejected:
@@ -147,11 +147,11 @@ def judge_adapter(
         unit="steps",
         against=TraceValidator.against,
         assumptions=run.validator.assumptions,
-        rejection=findings[0].rejection if findings else None,
-        why=why,
+        violation=findings[0].rejection if findings else None,
+        inconclusive_reason=why,
         details=details,
         seconds=time.monotonic() - started,
-        differences=tuple(outcome.differences.values()),
+        deviations=tuple(outcome.differences.values()),
     )
 
 
@@ -228,7 +228,7 @@ def replay_lockstep(
         ...     file = Path(folder, "schedule.json")
         ...     found = judge_lockstep(buggy, seed=1, strict=True, save=file)
         ...     repeated = replay_lockstep(buggy, file, strict=True)
-        >>> found.rejection.rule, repeated.rejection.rule
+        >>> found.violation.rule, repeated.violation.rule
         ('BecomeLeader', 'BecomeLeader')
     """
     allow = allowed_conditions(allow)
@@ -259,7 +259,9 @@ def replay_adapter(
     try:
         run = replay(begin, schedule.events)
     except InconclusiveError as error:
-        return Judgement(f"{adapter.name}, {name} repeated", 0, "steps", TraceValidator.against, why=str(error))
+        return Judgement(
+            f"{adapter.name}, {name} repeated", 0, "steps", TraceValidator.against, inconclusive_reason=str(error)
+        )
     impossible = len(schedule.events) - len(run.effective)
     why = ""
     if impossible and run.rejection is None and not differs(run.validator.differences):
@@ -271,9 +273,9 @@ def replay_adapter(
         unit="steps",
         against=TraceValidator.against,
         assumptions=run.validator.assumptions,
-        rejection=run.rejection,
-        why=why,
+        violation=run.rejection,
+        inconclusive_reason=why,
         details=schedule_in_words(run, "lead to this") if is_found else {},
         seconds=time.monotonic() - started,
-        differences=tuple(run.validator.differences.values()),
+        deviations=tuple(run.validator.differences.values()),
     )

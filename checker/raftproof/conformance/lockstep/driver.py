@@ -19,7 +19,7 @@ from raftproof.conformance.lockstep.scheduler import LockstepScheduler
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.engine.simulation.walks import seed_of_walk
 from raftproof.errors import UsageError
-from raftproof.judgement import Difference
+from raftproof.judgement import Deviation
 from raftproof.model import Network
 
 STEPS_OF_A_RUN = 400
@@ -135,8 +135,8 @@ class LockstepOutcome:
     """The number of rejected runs, also of those that are not kept."""
     why: str = ""
     """The reason if the runs ended early without a rejection."""
-    differences: dict[str, Difference] = field(default_factory=dict)
-    """The differences from the specification, by the name of the condition."""
+    differences: dict[str, Deviation] = field(default_factory=dict)
+    """The deviations from the specification, by the name of the condition."""
     schedules: dict[str, DifferingRun] = field(default_factory=dict)
     """The first run with each of the differences."""
 
@@ -173,16 +173,16 @@ class LockstepOutcome:
         self.rejected = kept
 
 
-def add_difference(differences: dict[str, Difference], found: Difference, run: str) -> None:
+def add_difference(differences: dict[str, Deviation], found: Deviation, run: str) -> None:
     """Count a difference. The place of the first one of its condition also names its run."""
-    known = differences.get(found.condition)
+    known = differences.get(found.guard)
     if known is None:
-        differences[found.condition] = replace(found, first=replace(found.first, where=f"{found.first.where} of {run}"))
+        differences[found.guard] = replace(found, first=replace(found.first, where=f"{found.first.where} of {run}"))
     else:
-        differences[found.condition] = replace(known, count=known.count + found.count)
+        differences[found.guard] = replace(known, count=known.count + found.count)
 
 
-def differs(differences: Mapping[str, Difference]) -> bool:
+def differs(differences: Mapping[str, Deviation]) -> bool:
     """Return whether there is a difference that is not allowed."""
     return any(not difference.is_allowed for difference in differences.values())
 
@@ -232,7 +232,7 @@ def complete_run(
         play(run, run.seed, requests, is_over)
         recovered = recovers(run, is_over)
     except InconclusiveError as error:
-        # If a difference has made the state unknown, the answer is "differs", and the next run can begin.
+        # If a difference has made the state unknown, the answer is "deviates", and the next run can begin.
         is_answered = isinstance(error, UnknownStateError) and differs(run.validator.differences)
         if not is_answered:
             outcome.why = str(error)

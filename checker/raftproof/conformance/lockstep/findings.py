@@ -13,7 +13,7 @@ from raftproof.conformance.lockstep.driver import LockstepPlan, RejectedRun
 from raftproof.conformance.lockstep.protocol import Adapter
 from raftproof.conformance.lockstep.run import Kind, LockstepRun
 from raftproof.conformance.lockstep.schedules import SavedSchedule, ScheduleShrinker, schedule_of, write_schedule
-from raftproof.judgement import Judgement, Rejection
+from raftproof.judgement import Judgement, Violation
 from raftproof.wording import counted
 
 # The numbers of requests that a report shows at the two ends of a long schedule.
@@ -28,7 +28,7 @@ class Finding:
     `details` are the lines of the report about it.
     """
 
-    rejection: Rejection
+    rejection: Violation
     kind: Kind
     schedule: SavedSchedule
     details: dict[str, str]

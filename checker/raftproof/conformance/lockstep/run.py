@@ -25,7 +25,7 @@ from raftproof.conformance.lockstep.protocol import (
 )
 from raftproof.conformance.lockstep.sent_messages import SentMessage, SentMessages
 from raftproof.conformance.trace.validator import TraceValidator, without_id
-from raftproof.judgement import Rejection
+from raftproof.judgement import Violation
 from raftproof.model import Network
 from raftproof.oracle.steps import Message, TraceHeader, TraceState, TraceStep
 from raftspec import properties
@@ -131,7 +131,7 @@ class LockstepRun:
         self.asked = [begin_request(servers, spares, seed, options)]
         self._executed: list[Executed] = []
         self.logs: dict[str, list[int]] = {server: [] for server in servers}
-        self.rejection: Rejection | None = None
+        self.rejection: Violation | None = None
         self.requests = 0
         self._ids: set[str | int] = set()
         response = begin_run(adapter, servers, spares, seed, options)
@@ -236,7 +236,7 @@ class LockstepRun:
         if failure is not None:
             where = f"step {self.validator.checked + 1:,}"
             before = self.states[event.server].described()
-            self.rejection = Rejection(where, describe_event(event, sent), properties.NO_PANIC.name, failure, before)
+            self.rejection = Violation(where, describe_event(event, sent), properties.NO_PANIC.name, failure, before)
         elif response.unsupported is not None:
             self.unsupported[event.do] = response.unsupported
             self.events.pop()

@@ -13,7 +13,7 @@ from raftproof.conformance.scripts import figure_8, membership
 from raftproof.conformance.scripts.cluster import SEED, ScriptedCluster
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.errors import unknown_name
-from raftproof.judgement import Judgement, Rejection
+from raftproof.judgement import Judgement, Violation
 
 
 class Script(NamedTuple):
@@ -58,7 +58,7 @@ def judge_script(
     Examples:
         >>> import sys
         >>> reference = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
-        >>> judge_script([*reference, "--mutant", "commit-old-terms"], "figure-8").rejection.rule
+        >>> judge_script([*reference, "--mutant", "commit-old-terms"], "figure-8").violation.rule
         'Leader Completeness'
     """
     if script not in SCRIPTS:
@@ -75,7 +75,9 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
         options = single_entries(begin_run(adapter, script.servers, (), SEED, NO_OPTIONS).can)
         cluster = ScriptedCluster(adapter, script.servers, allow=allow, strict=strict, options=options)
     except InconclusiveError as error:
-        return Judgement(f"{adapter.name}, script {name}", 0, "steps", TraceValidator.against, why=str(error))
+        return Judgement(
+            f"{adapter.name}, script {name}", 0, "steps", TraceValidator.against, inconclusive_reason=str(error)
+        )
     try:
         why, failure = follow(script, cluster)
     except NoResponseError as error:
@@ -88,15 +90,15 @@ def judge_script_on(adapter: Adapter, name: str, allow: Collection[str] = (), st
         unit="steps",
         against=TraceValidator.against,
         assumptions=validator.assumptions,
-        rejection=rejection,
-        why="" if rejection else why,  # after a violation, a library may well fail to follow
+        violation=rejection,
+        inconclusive_reason="" if rejection else why,  # after a violation, a library may well fail to follow
         details=cluster.notes,
         seconds=time.monotonic() - started,
-        differences=tuple(validator.differences.values()),
+        deviations=tuple(validator.differences.values()),
     )
 
 
-def follow(script: Script, cluster: ScriptedCluster) -> tuple[str, Rejection | None]:
+def follow(script: Script, cluster: ScriptedCluster) -> tuple[str, Violation | None]:
     """Run a script. Return the reason if the library cannot follow it, and the rejection if the library fails.
 
     Raises NoResponseError.
@@ -109,5 +111,5 @@ def follow(script: Script, cluster: ScriptedCluster) -> tuple[str, Rejection | N
         cluster.note("where the script ended")
         return f"cannot follow the script: {error}", None
     except StoppedError as error:
-        return "", Rejection(f"step {len(cluster.steps) + 1:,}", "the library fails", "No Panic", str(error))
+        return "", Violation(f"step {len(cluster.steps) + 1:,}", "the library fails", "No Panic", str(error))
     return "", None

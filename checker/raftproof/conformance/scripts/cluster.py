@@ -25,7 +25,7 @@ from raftproof.conformance.lockstep.protocol import (
 from raftproof.conformance.lockstep.run import begin_run
 from raftproof.conformance.lockstep.sent_messages import SentMessage, with_origins
 from raftproof.conformance.trace.validator import TraceValidator
-from raftproof.judgement import Rejection
+from raftproof.judgement import Violation
 from raftproof.oracle.steps import Message, TracedEntry, TraceState, TraceStep
 
 SEED = 1
@@ -81,7 +81,7 @@ class ScriptedCluster:
         self.events: list[LockstepEvent] = []
         """The requests as a schedule of lockstep, which has values and names of reads of its own."""
         self._sent: dict[Message, SentMessage] = {}
-        self.rejection: Rejection | None = None
+        self.rejection: Violation | None = None
         """The first rejection."""
         self.notes: dict[str, tuple[str, ...]] = {}
         """The texts of `note`, each with the state of every server at that moment."""

@@ -22,7 +22,7 @@ from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.conformance.trace.network import network_named
 from raftproof.conformance.trace.validator import TraceValidator
 from raftproof.errors import UsageError
-from raftproof.judgement import Difference, Judgement
+from raftproof.judgement import Deviation, Judgement
 from raftproof.model import Network
 from raftproof.tasks import LocalTasks, WorkerLostError
 
@@ -90,7 +90,7 @@ def judge_lockstep_suite(
         >>> import sys
         >>> adapter = [sys.executable, "-m", "raftproof.conformance.lockstep.reference_adapter"]
         >>> buggy = [*adapter, "--mutant", "commit-old-terms"]
-        >>> judge_lockstep_suite(buggy, servers=5, effort=0.001, workers=1).rejection.rule
+        >>> judge_lockstep_suite(buggy, servers=5, effort=0.001, workers=1).violation.rule
         'Leader Completeness'
     """
     if not 0 < effort <= MAX_EFFORT:
@@ -128,7 +128,9 @@ def judge_suite_on(
         first = common.begin(adapter, common.seed)
         can = abilities_of(adapter, common)
     except InconclusiveError as error:
-        return Judgement(f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, why=str(error))
+        return Judgement(
+            f"{adapter.name} in lockstep", 0, "steps", TraceValidator.against, inconclusive_reason=str(error)
+        )
     parts = parts_for(can, common, sizes, effort)
     results: dict[Part, PartResult] = {}
     for result in (run_parts or partial(run_here, adapter))(parts, deadline):
@@ -147,9 +149,9 @@ def judge_suite_on(
     if judgement.verdict in ("reject", "inconclusive"):
         return judgement
     missing = too_little(ordered, first, replace(common, spares=int("change" in can), max_seconds=None))
-    if missing and judgement.verdict == "differs":
+    if missing and judgement.verdict == "deviates":
         return replace(judgement, details={**judgement.details, "not covered": missing})
-    return replace(judgement, why=missing)
+    return replace(judgement, inconclusive_reason=missing)
 
 
 def too_little(results: Sequence[PartResult], first: LockstepRun, plan: LockstepPlan) -> str:
@@ -187,7 +189,7 @@ def with_results(
     judgement: Judgement, results: Sequence[PartResult], can: Collection[str], command: str, save: Path | None
 ) -> Judgement:
     """Add the findings, the differences and the summaries of all parts."""
-    differences: dict[str, Difference] = {}
+    differences: dict[str, Deviation] = {}
     for result in results:
         for difference in result.differences.values():
             add_difference(differences, difference, str(result.part))
@@ -208,8 +210,10 @@ def with_results(
         details["not covered, because the library cannot follow them"] = "; ".join(unfollowed)
     return replace(
         judgement,
-        rejection=findings[0].rejection if findings else None,
-        why="" if findings else next((f"{result.part}: {result.why}" for result in results if result.why), ""),
+        violation=findings[0].rejection if findings else None,
+        inconclusive_reason=""
+        if findings
+        else next((f"{result.part}: {result.why}" for result in results if result.why), ""),
         details=details,
-        differences=tuple(differences.values()),
+        deviations=tuple(differences.values()),
     )

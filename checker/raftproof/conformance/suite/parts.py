@@ -18,7 +18,7 @@ from raftproof.conformance.scripts.cluster import SEED, ScriptedCluster
 from raftproof.conformance.suite.random_scenes import play_random_scenes
 from raftproof.conformance.suite.search import DirectedSearch, Limits
 from raftproof.engine.simulation.walks import seed_of_walk
-from raftproof.judgement import Difference
+from raftproof.judgement import Deviation
 from raftproof.wording import counted
 
 SIZES = (3, 4, 5)
@@ -143,7 +143,7 @@ class PartResult:
     rejections: int = 0
     figures: Counter[str] = field(default_factory=Counter)
     findings: list[Finding] = field(default_factory=list)
-    differences: dict[str, Difference] = field(default_factory=dict)
+    differences: dict[str, Deviation] = field(default_factory=dict)
     first_difference: Finding | None = None
     unsupported: dict[str, str] = field(default_factory=dict)
     remark: str = ""

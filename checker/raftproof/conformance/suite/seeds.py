@@ -13,7 +13,7 @@ from raftproof.files import write_file
 from raftproof.judgement import Judgement
 from raftproof.tasks import Tasks
 
-WORST_FIRST = ("reject", "inconclusive", "differs", "accept")
+WORST_FIRST = ("reject", "inconclusive", "deviates", "accept")
 
 SeedJudge = Callable[..., Judgement]
 """`judge_lockstep` or `judge_lockstep_suite` with all arguments bound, except `seed` and `save`."""
@@ -42,7 +42,7 @@ def judge_seeds(
     for result in tasks.map(partial(judge_seed, judge), seeds):
         on_judgement(result.judgement)
         results.append(result)
-        if result.judgement.rejection:
+        if result.judgement.violation:
             break
     worst = min(results, key=severity)
     verdicts = Counter(result.judgement.verdict for result in results)

@@ -49,7 +49,7 @@ class ServerJudge(TraceValidator):
     ) -> JudgedSteps:
         """Judge consecutive steps of a server. `log` is its log before them, `received` the content of their message.
 
-        Raises Refused, MalformedStepError and InconclusiveError.
+        Raises StepViolation, MalformedStepError and InconclusiveError.
         """
         if not steps:
             return JudgedSteps(past, ())

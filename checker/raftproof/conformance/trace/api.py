@@ -45,7 +45,7 @@ def judge_trace(
 
     Returns:
         The judgement. Its verdict is "accept" if the specification allows every step, "reject" if a safety property is
-        violated, "differs" if there are only differences from the specification, or "inconclusive".
+        violated, "deviates" if there are only deviations from the specification, or "inconclusive".
 
     Raises:
         FormatError: The file cannot be read, or a line is invalid.
@@ -66,7 +66,7 @@ def judge_trace(
         ...     file = Path(folder, "trace.jsonl")
         ...     _ = file.write_text("\n".join(map(json.dumps, records)))
         ...     judgement = judge_trace(file)
-        >>> judgement.verdict, judgement.rejection.rule
+        >>> judgement.verdict, judgement.violation.rule
         ('reject', 'Terms Never Go Back')
     """
     if format not in FORMATS:
@@ -102,9 +102,9 @@ def judge_trace(
         unit=validator.unit,
         against=validator.against,
         assumptions=validator.assumptions,
-        rejection=rejection,
-        why=why,
+        violation=rejection,
+        inconclusive_reason=why,
         details=validator.details,
         seconds=time.monotonic() - started,
-        differences=tuple(validator.differences.values()),
+        deviations=tuple(validator.differences.values()),
     )

@@ -12,7 +12,7 @@ from collections.abc import Collection, Iterator
 from typing import NamedTuple
 
 from raftproof.errors import unknown_name
-from raftproof.oracle.actions import ACTIONS, Refused
+from raftproof.oracle.actions import ACTIONS, StepViolation
 from raftproof.oracle.sequence import CHANGED_BY, RULE_OF
 from raftspec import properties
 
@@ -140,7 +140,7 @@ CONDITIONS = {condition.name: condition for condition in all_conditions()}
 BY_GUARD = {(condition.action, condition.guard): condition for condition in all_conditions()}
 
 
-def condition_of(refusal: Refused) -> Condition:
+def condition_of(refusal: StepViolation) -> Condition:
     """Return the condition that is false. One without a name counts as needed, and cannot be allowed."""
     unnamed = Condition(f"{refusal.action}: {refusal.guard}", refusal.action, refusal.guard, True)
     return BY_GUARD.get((refusal.action, refusal.guard), unnamed)

@@ -15,7 +15,7 @@ from typing import Any, NamedTuple
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.errors import unknown_name
 from raftproof.model import Network
-from raftproof.oracle.actions import Refused
+from raftproof.oracle.actions import StepViolation
 
 MAX_REMEMBERED = 200_000
 """Number of messages to remember; the oldest are forgotten, so that memory stays bounded."""
@@ -50,7 +50,7 @@ class DuplicatingNetwork:
             self._has_forgotten = True
 
     def receive(self, link: Link, message: Hashable) -> Any:
-        """Return the content of a message that arrives. Raises Refused, or InconclusiveError if it may be forgotten."""
+        """Return the content of a received message. Raises StepViolation; InconclusiveError if it may be forgotten."""
         if message not in self._sent:
             raise self._not_sent()
         return self._sent[message]
@@ -64,7 +64,7 @@ class DuplicatingNetwork:
             return InconclusiveError(
                 f"a received message is not among the last {self._max_remembered:,} sent ones; it may be older"
             )
-        return Refused("Network", "the sender has sent no such message, or it has already arrived")
+        return StepViolation("Network", "the sender has sent no such message, or it has already arrived")
 
 
 class UnorderedNetwork(DuplicatingNetwork):

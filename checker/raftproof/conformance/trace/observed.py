@@ -6,7 +6,7 @@ A false condition is reported, and the action is taken all the same. So the rest
 from msgspec.structs import replace
 
 from raftproof.conformance.errors import UnknownStateError
-from raftproof.oracle.actions import Actions, Append, Differ, Refused
+from raftproof.oracle.actions import Actions, Append, OnDeviation, StepViolation
 from raftproof.oracle.inference import apply_reported, unexplained_values
 from raftproof.oracle.log import Log
 from raftproof.oracle.sequence import ActionSequence
@@ -21,8 +21,8 @@ class ObservedStep(ActionSequence):
     The methods below take these other actions, and report a condition of its own, which the proof does not need.
     """
 
-    def __init__(self, actions: Actions, step: TraceStep, before: Server, log: Log, differ: Differ) -> None:
-        super().__init__(actions, step.server, before, lambda refusal: differ(self._narrowed(refusal)))
+    def __init__(self, actions: Actions, step: TraceStep, before: Server, log: Log, deviate: OnDeviation) -> None:
+        super().__init__(actions, step.server, before, lambda refusal: deviate(self._narrowed(refusal)))
         self._step = step
         self._before = before
         self._log = log
@@ -41,7 +41,7 @@ class ObservedStep(ActionSequence):
 
     def time_out(self) -> None:
         if self.now.leader:
-            self.differ(Refused("Timeout", 'the condition "it does not lead" is false', "steps aside first"))
+            self.deviate(StepViolation("Timeout", 'the guard "it does not lead" is false', "steps aside first"))
             self.take("StepAside")
         super().time_out()
 
@@ -50,7 +50,7 @@ class ObservedStep(ActionSequence):
         is_repeated = self.now.voted_for == candidate and not self.now.is_vote_kept
         if is_repeated and not self.allows(lambda trial: trial.vote(candidate, term, index, last_term)):
             reason = "it repeats its vote for a request that is too old, or whose log is behind"
-            self.differ(Refused("HandleRequestVote", reason, "repeated"))
+            self.deviate(StepViolation("HandleRequestVote", reason, "repeated"))
         else:
             super().vote(candidate, term, index, last_term)
 
@@ -58,7 +58,7 @@ class ObservedStep(ActionSequence):
         """Refuse entries. That needs no action if none are deleted: the message may be lost, too."""
         if last == self.now.log.last and not self.allows(lambda trial: trial.refuse_entries(append, last)):
             reason = "it refuses entries although it has the one before them"
-            self.differ(Refused("RefuseAppendEntries", reason, "deletes nothing"))
+            self.deviate(StepViolation("RefuseAppendEntries", reason, "deletes nothing"))
         else:
             super().refuse_entries(append, last)
 
@@ -68,14 +68,14 @@ class ObservedStep(ActionSequence):
         specified = min(append.commit, append.entries.last)
         if self.now.commit_index <= commit < specified:
             reason = f"the message commits up to {specified}, but the commit index is {commit}"
-            self.differ(Refused("HandleAppendEntries", reason, "commits less"))
+            self.deviate(StepViolation("HandleAppendEntries", reason, "commits less"))
             append = append._replace(commit=commit)
         super().handle(append)
         log = self.now.log
         heard = max(self.now.leader_commit, TermIndex(append.term, append.commit)).index
         if self.now.commit_index < commit <= min(heard, self.acknowledged_in(append.term), log.last):
             reason = f"the message commits up to {specified}, but it commits {commit}, known from other messages"
-            self.differ(Refused("HandleAppendEntries", reason, "commits acknowledged"))
+            self.deviate(StepViolation("HandleAppendEntries", reason, "commits acknowledged"))
             super().handle(Append(append.term, append.leader, log.term_at(commit), log.part(commit, commit), commit))
 
     def note_commit(self, append: Append) -> None:
@@ -97,10 +97,10 @@ class ObservedStep(ActionSequence):
         self._keep_vote()
         unexplained = [one for one in unexplained_values(self, state, log) if one.guard != "configuration"]
         for refusal in unexplained:
-            self.differ(refusal)
+            self.deviate(refusal)
         if state.last > log.last:
             if not unexplained:
-                self.differ(self.mismatch("log", self.now.log, log))
+                self.deviate(self.mismatch("log", self.now.log, log))
             raise UnknownStateError(f"the log of {self.n} is unknown: it ends at {state.last}, not at {log.last}")
         if unexplained:
             self._take_over(log.cut(state.last), leader_log)
@@ -110,29 +110,31 @@ class ObservedStep(ActionSequence):
         if state.configuration is not None and state.configuration != members:
             refusal = self.mismatch("configuration", members, state.configuration)
             is_harmless = members.has_voters_of(state.configuration)
-            self.differ(Refused("Apply", refusal.reason, "learners") if is_harmless else refusal)
+            self.deviate(StepViolation("Apply", refusal.reason, "learners") if is_harmless else refusal)
 
     def _keep_vote(self) -> None:
         """Take over the vote of an earlier term. It is no vote in this term, so the server must not send it."""
         vote = self._step.state.vote
         is_newer = self.now.current_term > self._before.current_term
         if is_newer and self.now.voted_for is None and vote is not None and vote == self._before.voted_for:
-            self.differ(Refused("UpdateTerm", f"it keeps its vote for {vote} in a newer term", "keeps vote"))
+            self.deviate(StepViolation("UpdateTerm", f"it keeps its vote for {vote} in a newer term", "keeps vote"))
             self.now = replace(self.now, voted_for=vote, is_vote_kept=True)
 
-    def _narrowed(self, refusal: Refused) -> Refused:
+    def _narrowed(self, refusal: StepViolation) -> StepViolation:
         """Return a narrower condition for a known design of libraries, so that it can be allowed alone."""
         state = self._step.state
         now = self.now
         match refusal.action, refusal.guard:
             case "Restart", "role" if self._before.leader and state.role == "leader" and state.term == now.current_term:
-                return Refused(refusal.action, refusal.reason, "leads on")
+                return StepViolation(refusal.action, refusal.reason, "leads on")
             case "Restart", "last index" if state.last > now.log.last and self._log.cut(now.log.last) == now.log:
-                return Refused(refusal.action, refusal.reason, "longer log")
+                return StepViolation(refusal.action, refusal.reason, "longer log")
             case "AdvanceCommitIndex", "a quorum of its configuration agrees":
                 members = now.configuration_at(now.log.last_change(state.commit))
                 if members is not None and members.is_quorum(now.matching(state.commit) | {self.n}):
-                    return Refused(refusal.action, f"{refusal.reason}; a quorum of {members} does", "members of entry")
+                    return StepViolation(
+                        refusal.action, f"{refusal.reason}; a quorum of {members} does", "members of entry"
+                    )
         return refusal
 
     def _take_over(self, log: Log, leader_log: Log | None) -> None:

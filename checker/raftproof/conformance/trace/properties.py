@@ -14,7 +14,7 @@ from typing import NamedTuple
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.network import MAX_REMEMBERED
 from raftproof.oracle import steps as msg
-from raftproof.oracle.actions import Refused
+from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.server import Server, TermIndex
 from raftspec import properties
@@ -65,7 +65,7 @@ class Promises(NamedTuple):
 
 
 class SafetyProperties:
-    """Remembers the facts that a cluster has shown. Methods raise Refused if a step violates a property."""
+    """Remembers the facts that a cluster has shown. Methods raise StepViolation if a step violates a property."""
 
     def __init__(self) -> None:
         # By server. Only the latest fact of each kind is kept, so that memory does not grow with the trace.
@@ -284,7 +284,7 @@ class SafetyProperties:
     def check_entries(self, prev: int, entries: Iterable[msg.TracedEntry]) -> None:
         """Check that the entries after an index have the same content wherever their index and term appear.
 
-        Raises Refused if one does not, InconclusiveError if its data may be forgotten.
+        Raises StepViolation if one does not, InconclusiveError if its data may be forgotten.
         """
         for index, entry in enumerate(entries, prev + 1):
             entry_id = EntryId(index, entry.term)
@@ -325,14 +325,14 @@ class SafetyProperties:
         self._members[entry] = members
 
 
-def violation(violated: properties.RaftProperty, reason: str) -> Refused:
-    return Refused(violated.name, reason)
+def violation(violated: properties.RaftProperty, reason: str) -> StepViolation:
+    return StepViolation(violated.name, reason)
 
 
 def check_installed(
     snapshot: msg.InstallSnapshot, before: Server, after: Server, reported: msg.TraceConfiguration | None
 ) -> None:
-    """Raise Refused if a server takes other voters from a snapshot than the committed entries have."""
+    """Raise StepViolation if a server takes other voters from a snapshot than the committed entries have."""
     members = snapshot.configuration
     # A server that has the last entry of a snapshot may only advance its commit index.
     is_installed = before.log.term_at(snapshot.index) != snapshot.index_term and snapshot.index <= after.commit_index

@@ -19,7 +19,7 @@ class LinearizableReads:
         self._has_forgotten = False
 
     def check(self, step: TraceStep, applied: int) -> None:
-        """Check the answers of a step, after which its server has applied this number of entries. Raises Refused."""
+        """Check the answers of a step, after which its server has `applied` entries. Raises StepViolation."""
         if step.read is not None:
             self._needed[step.server, step.read] = self._most_applied
             if len(self._needed) > MAX_REMEMBERED:

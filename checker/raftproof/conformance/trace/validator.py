@@ -24,11 +24,11 @@ from raftproof.conformance.trace.observed import ObservedStep
 from raftproof.conformance.trace.properties import SafetyProperties, check_installed
 from raftproof.conformance.trace.reads import LinearizableReads
 from raftproof.errors import FormatError
-from raftproof.judgement import Difference, Rejection
+from raftproof.judgement import Deviation, Violation
 from raftproof.lines import Lines
 from raftproof.model import Network
 from raftproof.oracle import steps as msg
-from raftproof.oracle.actions import Actions, Append, Refused
+from raftproof.oracle.actions import Actions, Append, StepViolation
 from raftproof.oracle.inference import Content, check_sent, content_of, infer_actions, unexplained_counts
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.sequence import ActionSequence
@@ -70,7 +70,7 @@ class TraceValidator:
         members = msg.TraceConfiguration(frozenset(header.servers), learners=frozenset(header.learners))
         network = network or header.network
         self.checked = 0
-        self.differences: dict[str, Difference] = {}
+        self.differences: dict[str, Deviation] = {}
         self._network = NETWORKS[network]()
         # A second network that never removes a message tells one that arrives too often or too late (harmless) from one
         # that was never sent (unsafe).
@@ -109,7 +109,7 @@ class TraceValidator:
             return server.configuration
         return server.configuration_at(server.log.last_change(server.commit_index)) or server.configuration
 
-    def line(self, lines: Lines, text: str) -> Rejection | None:
+    def line(self, lines: Lines, text: str) -> Violation | None:
         """Judge the step in a line. Raises FormatError if it is invalid."""
         self._line = lines.number
         try:
@@ -117,22 +117,22 @@ class TraceValidator:
         except (msgspec.DecodeError, MalformedStepError, RecursionError) as error:
             raise lines.error(f"invalid step in format {msg.FORMAT}: {error}") from error
 
-    def step(self, step: msg.TraceStep) -> Rejection | None:
+    def step(self, step: msg.TraceStep) -> Violation | None:
         """Judge a step; return a rejection or None. Raises InconclusiveError. Do not call it after a rejection."""
         try:
             self._judge(step, self._servers.get(step.server))
-        except Refused as refusal:
+        except StepViolation as refusal:
             return self._rejection(step, refusal)
         self.checked += 1
         return None
 
-    def _rejection(self, step: msg.TraceStep, refusal: Refused) -> Rejection:
+    def _rejection(self, step: msg.TraceStep, refusal: StepViolation) -> Violation:
         before = self._servers.get(step.server)
         where = f"step {self.checked + 1:,}" + (f" (line {self._line:,})" if self._line else "")
         known = before.described() if before else {}
-        return Rejection(where, str(step), refusal.action, refusal.reason, known, reported(step))
+        return Violation(where, str(step), refusal.action, refusal.reason, known, reported(step))
 
-    def _note_difference(self, step: msg.TraceStep, refusal: Refused) -> None:
+    def _note_difference(self, step: msg.TraceStep, refusal: StepViolation) -> None:
         """Record a difference. Raises the refusal if it is not tolerated."""
         condition = condition_of(refusal)
         is_allowed = condition.name in self._allowed
@@ -140,11 +140,11 @@ class TraceValidator:
             raise refusal
         known = self.differences.get(condition.name)
         if known is None:
-            known = Difference(self._rejection(step, refusal), condition.name, condition.is_needed, 0, is_allowed)
+            known = Deviation(self._rejection(step, refusal), condition.name, condition.is_needed, 0, is_allowed)
         self.differences[condition.name] = with_fields(known, count=known.count + 1)
 
     def _judge(self, step: msg.TraceStep, before: Server | None) -> None:
-        """Judge a step of a server; `before` is None for its first one. Raises Refused for a rejection."""
+        """Judge a step of a server; `before` is None for its first one. Raises StepViolation for a rejection."""
         self._require_fields(step, before)
         step = self._with_first_members(step)
         sequence = self._explain(step, before)
@@ -207,7 +207,7 @@ class TraceValidator:
         message = without_id(step.message)
         try:
             content: Content = self._network.receive((message.sender, message.to), message)
-        except Refused:
+        except StepViolation:
             return self._receive_unexpected(step, message)
         return content
 
@@ -215,11 +215,11 @@ class TraceValidator:
         """Return the content of a message that the network cannot deliver."""
         try:
             content: Content = (self._all_sent or self._network).receive((message.sender, message.to), message)
-        except Refused:
-            self._note_difference(step, Refused("Network", "the sender has sent no such message", "never sent"))
+        except StepViolation:
+            self._note_difference(step, StepViolation("Network", "the sender has sent no such message", "never sent"))
             return content_of(message, self._servers.get(message.sender, self._initial))
         self._note_difference(
-            step, Refused("Network", "the message has already arrived, or a later one has", "delivery")
+            step, StepViolation("Network", "the message has already arrived, or a later one has", "delivery")
         )
         return content
 

@@ -63,7 +63,7 @@ class PlanResult:
         survive: The losses that every stage must survive.
         plans: Those that were tried, the simplest first. If the first or the last deployment has a flaw, only that one.
         has_no_order: Whether all orders of single changes were tried, and none works.
-        why: For "inconclusive", what has kept other plans from being tried.
+        inconclusive_reason: For "inconclusive", what has kept other plans from being tried.
     """
 
     verdict: Verdict
@@ -71,7 +71,7 @@ class PlanResult:
     survive: tuple[Loss, ...]
     plans: tuple[Plan, ...]
     has_no_order: bool = False
-    why: str = ""
+    inconclusive_reason: str = ""
 
     @property
     def plan(self) -> Plan | None:
@@ -118,10 +118,10 @@ def plan_change(
         planner.require(None if survive is None else required_losses(start, survive))
         plans.extend(planner.plans(joint))
     except SearchLimitError:
-        planner.why = TOO_MANY_ORDERS
+        planner.inconclusive_reason = TOO_MANY_ORDERS
     is_found = any(plan.flaw is None for plan in plans)
-    verdict: Verdict = "proved" if is_found else "inconclusive" if planner.why else "refuted"
-    return PlanResult(verdict, start, planner.losses, tuple(plans), planner.has_no_order, planner.why)
+    verdict: Verdict = "proved" if is_found else "inconclusive" if planner.inconclusive_reason else "refuted"
+    return PlanResult(verdict, start, planner.losses, tuple(plans), planner.has_no_order, planner.inconclusive_reason)
 
 
 class Planner:
@@ -131,7 +131,7 @@ class Planner:
         require_related(start, end)
         self.losses: tuple[Loss, ...] = ()
         self.has_no_order = False
-        self.why = ""
+        self.inconclusive_reason = ""
         self._start = start
         self._end = end
         self._search = Search()
@@ -160,7 +160,7 @@ class Planner:
                 found = found or plan.flaw is None
                 yield plan
         except SearchLimitError:
-            self.why = TOO_MANY_ORDERS
+            self.inconclusive_reason = TOO_MANY_ORDERS
             self._search = Search()  # joint consensus has only two stages, and gets a limit of its own
         if joint and not found:
             both = {kind: all_of(self._start.quorums[kind], new) for kind, new in self._end.quorums.items()}
@@ -182,7 +182,7 @@ class Planner:
 
     def _single_changes(self) -> Iterator[Plan]:
         if self._rules is None:
-            self.why = NO_RULE_BETWEEN
+            self.inconclusive_reason = NO_RULE_BETWEEN
             return
         orders = {"add first": self._added + self._removed, "remove first": self._removed + self._added}
         if not (self._added and self._removed):

@@ -26,7 +26,7 @@ class GuardError(Exception):
     """A disabled action. `position` is the number of steps before it."""
 
     def __init__(self, step: ActionStep, guard: str, position: int) -> None:
-        super().__init__(f"after {position} steps, {step} is not possible: the condition {guard!r} is false")
+        super().__init__(f"after {position} steps, {step} is not possible: the guard {guard!r} is false")
         self.step = step
         self.guard = guard
         self.position = position
@@ -55,7 +55,7 @@ class SpecExecution:
             sort = parameter.sort
             if value not in self.evaluator.universe.domain(sort):
                 raise GuardError(step, f"{value_text(value)} is a {sort.name}", len(self.steps))
-        guard = self.evaluator.refusal(action, self.state, step.arguments)
+        guard = self.evaluator.false_guard(action, self.state, step.arguments)
         if guard is not None:
             raise GuardError(step, guard, len(self.steps))
         after = self.evaluator.after(action, self.state, step.arguments)

@@ -316,7 +316,7 @@ def broken_by(evaluator: Evaluator, action: Action | None, arguments: Mapping[st
         return []
     if action is None:
         return evaluator.broken(specification.safety, before)
-    if evaluator.refusal(action, before, arguments) is not None:
+    if evaluator.false_guard(action, before, arguments) is not None:
         return []
     after = evaluator.after(action, before, arguments)
     broken = evaluator.broken((*specification.invariants, *specification.safety), after)

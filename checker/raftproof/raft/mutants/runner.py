@@ -12,7 +12,7 @@ from raftproof.budget import Progress
 from raftproof.engine import Result, check
 from raftproof.raft.mutants.catalogue import Mutant
 from raftproof.raft.properties import property_named, raft_properties
-from raftproof.raft.properties.refinement import NAME, refused_at
+from raftproof.raft.properties.refinement import NAME, violated_action
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict
@@ -30,10 +30,10 @@ class CheckedMutant(NamedTuple):
     """The result for the refinement of the specification; the same as `result` if it is harmless."""
 
     @property
-    def refused_at(self) -> str | None:
+    def violated_action(self) -> str | None:
         """The action that the specification refuses, if it refuses one."""
         found = self.refined.counterexample
-        return refused_at(found) if found else None
+        return violated_action(found) if found else None
 
     @property
     def is_inconclusive(self) -> bool:
@@ -134,4 +134,4 @@ def is_refused_as_expected(mutant: Mutant, refined: Result) -> bool:
     found = refined.counterexample
     if mutant.refused is None:
         return refined.verdict == "holds" or (found is not None and found.error is not None)
-    return found is not None and found.violated == NAME and refused_at(found) == mutant.refused
+    return found is not None and found.violated == NAME and violated_action(found) == mutant.refused

@@ -10,7 +10,7 @@ from functools import cache
 from typing import Any
 
 from raftimpl.core import types as core
-from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, Refused
+from raftproof.oracle.actions import ACTIONS, WITHOUT_GHOSTS, StepViolation
 from raftspec.logic.evaluator import Evaluator
 from raftspec.universe import Entry, VoterSets, cluster
 
@@ -39,7 +39,7 @@ def round_of(message: object) -> int:
     return getattr(message, "read_round", 0)
 
 
-class ReadJudge:
+class ReadValidator:
     """Judges the reads of one step. `first` is the first configuration."""
 
     def __init__(self, first: core.Configuration, before: core.ServerState, input: Any, step: core.Step) -> None:
@@ -55,13 +55,13 @@ class ReadJudge:
         if isinstance(self._input, core.AppendEntriesResponse) and self._input.term == after.current_term:
             self._acked[self._sender] = max(self._acked.get(self._sender, 0), self._input.read_round)
 
-    def judge(self) -> None:
-        """Raise Refused unless the specification allows the step's handling of reads."""
+    def validate(self) -> None:
+        """Raise StepViolation unless the specification allows the step's handling of reads."""
         self._check_rounds()
         pending = [*(self._before.pending_reads if self._has_led else ()), *self._started()]
         for read in self._after.pending_reads:
             if read not in pending:
-                raise Refused("ChooseReadIndex", f"the pending read {read.request_id} was never requested")
+                raise StepViolation("ChooseReadIndex", f"the pending read {read.request_id} was never requested")
         confirmed = set(self._before.confirmed_reads)
         if isinstance(self._input, core.ReadIndexResponse):
             confirmed.add(core.ConfirmedRead(self._input.request_id, self._input.read_index))
@@ -79,14 +79,14 @@ class ReadJudge:
         after = self._after
         for server, answered in enumerate(after.acked_round):
             if server != after.id and answered > self._acked.get(server, 0):
-                raise Refused("AcknowledgeReads", f"s{server} has not answered round {answered} in this term")
+                raise StepViolation("AcknowledgeReads", f"s{server} has not answered round {answered} in this term")
         last_round = max(after.read_round, self._before.read_round if self._has_led else 0)
         for message in self._sent():
             known = last_round
             if isinstance(message, core.AppendEntriesResponse):
                 known = round_of(self._input) if message.term == getattr(self._input, "term", None) else 0
             if round_of(message) > known:
-                raise Refused("AcknowledgeReads", f"it sends round {round_of(message)}, which it does not know")
+                raise StepViolation("AcknowledgeReads", f"it sends round {round_of(message)}, which it does not know")
 
     def _confirmations(self) -> Iterator[core.ConfirmedRead]:
         yield from self._after.confirmed_reads
@@ -107,7 +107,7 @@ class ReadJudge:
         index = indexes[-1] if indexes else self._after.commit_index
         read = new[0] if new else core.PendingRead(request.request_id, self._sender, self._after.read_round, index)
         if read.read_round <= self._before.read_round:
-            raise Refused("AcknowledgeReads", f"round {read.read_round} has started before the read")
+            raise StepViolation("AcknowledgeReads", f"round {read.read_round} has started before the read")
         requested = {(request.request_id,): True}
         self._take("ChooseReadIndex", {"requested": requested}, x=read.request_id, i=read.read_index)
         return [read]
@@ -145,6 +145,6 @@ class ReadJudge:
             "last_index": {(n,): after.log.last_index},
             "log": {(n, index): Entry(after.log.term_at(index), members=members) for index in known},
         }
-        guard = evaluator_for(members).refusal(ACTIONS[name], state | messages, {"n": n, **arguments})
+        guard = evaluator_for(members).false_guard(ACTIONS[name], state | messages, {"n": n, **arguments})
         if guard is not None:
-            raise Refused(name, f'the condition "{guard}" is false', guard)
+            raise StepViolation(name, f'the guard "{guard}" is false', guard)

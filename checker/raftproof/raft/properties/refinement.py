@@ -22,14 +22,14 @@ from raftimpl.core import types as core
 from raftproof.engine import Counterexample
 from raftproof.errors import ModelError
 from raftproof.model import Deliver, Property, Step, always_step
-from raftproof.oracle.actions import Actions, Refused
+from raftproof.oracle.actions import Actions, StepViolation
 from raftproof.oracle.inference import check_sent, content_of, infer_actions, require_equal, unexplained_counts
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, Server
 from raftproof.oracle.steps import TraceConfiguration, TraceState, TraceStep
 from raftproof.raft.process import Announcement, Crash, Lost, ModelInput, Node, entries_in, whole
-from raftproof.raft.properties.reads import ReadJudge, involves_reads
+from raftproof.raft.properties.reads import ReadValidator, involves_reads
 from raftproof.raft.symmetry import permute_message, permute_server
 from raftspec import properties
 
@@ -113,7 +113,7 @@ class Refinement:
         Servers are interchangeable, so the server is always judged as number 0, and the sender of its message as number
         1. Many steps then look the same, and are judged only once.
         """
-        if self._refusal_of_reads(before, input, step):
+        if self._violation_of_reads(before, input, step):
             return False
         stays = step.state.server is before.server  # type: ignore[attr-defined]
         if stays and all(is_refusal(sent.message, before.server) for sent in step.sends):
@@ -124,15 +124,15 @@ class Refinement:
         if key not in self._known:
             if len(self._known) >= REMEMBERED:
                 self._known.clear()
-            self._known[key] = self._judge(key) is None
+            self._known[key] = self._validate(key) is None
         return self._known[key]
 
-    def refusal(self, before: Node, input: ModelInput | Deliver, step: Step) -> Refused | None:
+    def violation(self, before: Node, input: ModelInput | Deliver, step: Step) -> StepViolation | None:
         """Return why the specification refuses a step; None if it allows it."""
-        refusal = self._judge(self._visible(observed(before, input, step)))
-        return refusal or self._refusal_of_reads(before, input, step)
+        violation = self._validate(self._visible(observed(before, input, step)))
+        return violation or self._violation_of_reads(before, input, step)
 
-    def _refusal_of_reads(self, before: Node, input: Any, step: Any) -> Refused | None:
+    def _violation_of_reads(self, before: Node, input: Any, step: Any) -> StepViolation | None:
         """A crash is left out: it forgets all reads, and the step that it interrupts is also judged as a whole."""
         if before.crash_after is not None or isinstance(input, Crash):
             return None
@@ -140,16 +140,16 @@ class Refinement:
         if involves_reads(before.server, of_core):
             given = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else input  # type: ignore[arg-type]
             try:
-                ReadJudge(core.Configuration(self._voters), before.server, given, of_core).judge()
-            except Refused as refused:
-                return refused
+                ReadValidator(core.Configuration(self._voters), before.server, given, of_core).validate()
+            except StepViolation as violation:
+                return violation
         return None
 
     def actions(self, before: Node, input: ModelInput | Deliver, step: Step) -> list[str]:
         """Return the names of the actions that a step consists of, each once; none if it is refused."""
         try:
             return list(dict.fromkeys(self._explain(self._visible(observed(before, input, step)))))
-        except Refused:
+        except StepViolation:
             return []
 
     def _visible(self, step: Observed) -> Observed:
@@ -160,8 +160,8 @@ class Refinement:
 
     def explanation(self, before: Node, input: ModelInput | Deliver, step: Step) -> str | None:
         """Return in words why the specification refuses a step; None if it allows it."""
-        refusal = self.refusal(before, input, step)
-        return str(refusal) if refusal else None
+        violation = self.violation(before, input, step)
+        return str(violation) if violation else None
 
     def _renamed(self, step: Observed) -> Observed:
         """Return the step with the server renamed to 0, and the sender of its message to 1."""
@@ -190,15 +190,15 @@ class Refinement:
             voters,
         )
 
-    def _judge(self, step: Observed) -> Refused | None:
+    def _validate(self, step: Observed) -> StepViolation | None:
         try:
             self._explain(step)
-        except Refused as refused:
-            return refused
+        except StepViolation as violation:
+            return violation
         return None
 
     def _explain(self, observed: Observed) -> list[str]:
-        """Take and return the actions that a step consists of. Raises Refused if one is not possible."""
+        """Take and return the actions that a step consists of. Raises StepViolation if one is not possible."""
         before, received, after, sends, restarted, voters = observed
         name = self._names[before.id]
         first = members_of(core.Configuration(voters))
@@ -213,8 +213,8 @@ class Refinement:
         content = content_of(step.message, Server(log=log_of(carried))) if step.message else None
         infer_actions(sequence, step, content, log_of(after.log.entries))
         require_equal(sequence, step.state, log_of(after.log.entries))
-        for refusal in unexplained_counts(sequence, step.state, dict(named_matches(before, self._names))):
-            raise refusal
+        for violation in unexplained_counts(sequence, step.state, dict(named_matches(before, self._names))):
+            raise violation
         for message in step.sends:
             check_sent(sequence, message)
         check_commands(before, received, after, sends)
@@ -295,7 +295,7 @@ def check_commands(
     """Check the commands of entries; the actions see only their terms.
 
     A server has each entry from its own log or from the message, unless it leads and has appended it. It sends
-    only entries of its log. Raises Refused.
+    only entries of its log. Raises StepViolation.
     """
     known = before.log.entries
     log = after.log.entries
@@ -307,21 +307,23 @@ def check_commands(
         # Without entries in the message, the actions have allowed a longer log only if the server has led in between.
         is_appended = index > len(known) and (leads or not given)
         if not (is_kept or is_appended or given.get(index) == entry):
-            raise Refused("HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command")
+            raise StepViolation(
+                "HandleAppendEntries" if given else "ClientRequest", f"entry {index} has another command"
+            )
     for sent in sends:
         prev, entries = carried_by(sent.message)
         if log[prev : prev + len(entries)] != entries:
-            raise Refused("AppendEntries", "it sends entries with other commands than its log has")
+            raise StepViolation("AppendEntries", "it sends entries with other commands than its log has")
 
 
-def refused_at(found: Counterexample) -> str | None:
+def violated_action(found: Counterexample) -> str | None:
     """Return the name of the action that refuses a behaviour's last step, None if allowed."""
     pid, input, _ = found.events[-1]
     step = found.steps[-1]
     states = found.states[found.length - 1].processes
     before: Node = states[pid]  # type: ignore[assignment]
-    refusal = refinement(len(states)).refusal(before, input, step) if step else None  # type: ignore[arg-type]
-    return refusal.action if refusal else None
+    violation = refinement(len(states)).violation(before, input, step) if step else None  # type: ignore[arg-type]
+    return violation.action if violation else None
 
 
 @cache

@@ -35,7 +35,7 @@ class Scene:
         reason: Why the history is rejected or inconclusive.
         total: The number of operations in the history.
         context: Operations to draw where there is room, the most important first.
-        order: A possible order in which operations took effect; for a rejection, of those before the fault.
+        order: A possible order in which operations took effect; for a violation, of those before the fault.
         marked: The operations that contradict each other, by their letters. They are always drawn.
         impossible: The marked operation whose response is rejected.
         arrows: The dependencies of a cycle of transactions.
@@ -67,12 +67,14 @@ def headline(judgement: HistoryJudgement) -> str:
 
 def scene_of(judgement: HistoryJudgement) -> Scene:
     calls = judgement.history.calls
-    rejection = judgement.rejection
+    violation = judgement.violation
     impossible = judgement.impossible
-    if not (rejection and impossible):
+    if not (violation and impossible):
         # The orders of several keys are independent: their numbers would look like one order.
         order = judgement.parts[0].found.order if len(judgement.parts) == 1 else ()
-        return Scene(headline(judgement), judgement.subject, judgement.why, len(calls), calls[:MAX_DRAWN], order)
+        return Scene(
+            headline(judgement), judgement.subject, judgement.inconclusive_reason, len(calls), calls[:MAX_DRAWN], order
+        )
 
     arrows: Sequence[Precedence] = ()
     if judgement.explanation:
@@ -81,7 +83,7 @@ def scene_of(judgement: HistoryJudgement) -> Scene:
         marked = lettered(set(explanation.nearest(MAX_LISTED)), impossible)
         related = list(cut(explanation.part.calls, explanation.position))
         order = explanation.found.order
-        notes = [f"Possible state before {marked[impossible]}: {rejection.before['state']}"]
+        notes = [f"Possible state before {marked[impossible]}: {violation.before['state']}"]
         if len(contradiction) > len(marked):
             notes.append(f"{marked[impossible]} is impossible. The others are the operations nearest to it.")
         if explanation.needed and not explanation.is_minimal:
@@ -101,12 +103,12 @@ def scene_of(judgement: HistoryJudgement) -> Scene:
         else:
             related = [call for call in calls if call.operation.key == impossible.operation.key]
 
-    reason = rejection.reason
+    reason = violation.reason
     if len(contradiction) > len(marked):
         reason = f"only the last {len(marked)} of {len(contradiction):,} contradicting operations are drawn; {reason}"
     return Scene(
         headline=headline(judgement),
-        subtitle=f"{judgement.subject}, {rejection.where}",
+        subtitle=f"{judgement.subject}, {violation.where}",
         reason=reason,
         total=len(calls),
         context=neighbours(marked, [call for call in related if call not in contradiction]),

@@ -10,7 +10,7 @@ from raftproof.conformance.exploration.system import node_of
 from raftproof.conformance.lockstep.descriptions import describe_result
 from raftproof.conformance.trace.alone import ServerJudge
 from raftproof.model import Deliver, Property, Send
-from raftproof.oracle.actions import Refused
+from raftproof.oracle.actions import StepViolation
 from raftproof.raft.process import CrashWithin
 from raftproof.report.labels import PlainLabels
 from raftproof.report.narration.behaviour import ExecutedEvent, SentEnvelope
@@ -89,7 +89,7 @@ class LibraryNarrator(Narrator):
         content = cast(LibraryMessage, input.message).content if isinstance(input, Deliver) else None
         try:
             self._judge.judge(node.past, node.state.view.log, report.steps, content)
-        except (Refused, UnknownStateError) as error:
-            reason = f"{error.action}: {error.reason}" if isinstance(error, Refused) else str(error)
+        except (StepViolation, UnknownStateError) as error:
+            reason = f"{error.action}: {error.reason}" if isinstance(error, StepViolation) else str(error)
             return [Note(properties.REFINES_THE_SPECIFICATION.name, "Raft forbids this", reason)]
         return []

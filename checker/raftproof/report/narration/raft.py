@@ -38,7 +38,7 @@ from raftspec.proof import RAFT
 
 LABELS = RaftLabels()
 
-FALSE_GUARD = re.compile(r'(?P<action>\w+) is refused: the condition "(?P<guard>.*)" is false')
+FALSE_GUARD = re.compile(r'(?P<action>\w+) is violated: the guard "(?P<guard>.*)" is false')
 """The most common refusal of the specification. It reads faster as a requirement."""
 
 

@@ -18,7 +18,7 @@ from raftproof.conformance.trace.etcd.validator import EtcdTraceValidator
 from raftproof.conformance.trace.formats import FormatName
 from raftproof.conformance.trace.validator import STEP, TraceValidator, without_id
 from raftproof.errors import UsageError
-from raftproof.judgement import Rejection
+from raftproof.judgement import Violation
 from raftproof.oracle import steps as trace
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.report.narration.records import (
@@ -47,7 +47,7 @@ VERDICTS = {
     "accept": "The trace is accepted",
     "reject": "The trace is rejected",
     "inconclusive": "The trace is inconclusive",
-    "differs": "The trace differs from Raft",
+    "deviates": "The trace deviates from Raft",
 }
 
 PANIC_RULES = ("No Panic", "No Stop")
@@ -58,12 +58,12 @@ RecordedMessage = trace.Message | EtcdMessage
 
 
 class JudgedStep(NamedTuple):
-    """A step of a trace, its server with the log after it, and the new kinds of differences in it."""
+    """A step of a trace, its server with the log after it, and the new kinds of deviations in it."""
 
     step: RecordedStep
     server: str
     log: Log
-    differences: list[Rejection]
+    deviations: list[Violation]
 
 
 class MessageMatcher:
@@ -111,7 +111,7 @@ class TraceWindow:
         self._steps: deque[JudgedStep] = deque()
         self._earlier: dict[str, JudgedStep] = {}  # the last step of each server before the window
         self._step_count = 0
-        self._difference_count = 0
+        self._deviation_count = 0
         self._commands: dict[tuple[int, int], str] = {}  # by index and term; the validator's logs have none
 
     def add(self, validator: TraceValidator | EtcdTraceValidator, step: RecordedStep) -> None:
@@ -121,10 +121,10 @@ class TraceWindow:
         log = validator.log_of(server)
         if isinstance(step, trace.TraceStep) and step.log:  # the validator does not apply a rejected step
             log = log.cut(step.log.keep).followed_by(LogEntry(e.term, e.configuration) for e in step.log.entries)
-        differences = [each.first for each in validator.differences.values()]
-        self._steps.append(JudgedStep(step, server, log, differences[self._difference_count :]))
+        deviations = [each.first for each in validator.differences.values()]
+        self._steps.append(JudgedStep(step, server, log, deviations[self._deviation_count :]))
         self._step_count += 1
-        self._difference_count = len(differences)
+        self._deviation_count = len(deviations)
         if len(self._steps) > MAX_STEPS:
             oldest = self._steps.popleft()
             self._earlier[oldest.server] = oldest
@@ -163,7 +163,7 @@ class TraceWindow:
         step = judged.step
         text = step.name if isinstance(step, EtcdEvent) else trace.EVENTS[step.event]
         told = NarratedStep(lane, "input", text, str(step), self._state_after(judged))
-        told.notes = [Note("", f"This step differs from {each.rule}", each.reason) for each in judged.differences]
+        told.notes = [Note("", f"This step deviates from {each.rule}", each.reason) for each in judged.deviations]
         if isinstance(step, EtcdEvent):  # etcd records parts of steps, so its own names say more than a sentence
             told.is_key = step.name in ("BecomeLeader", "Commit")
             told.badge = step.state.term if step.name == "BecomeLeader" else None
@@ -205,7 +205,7 @@ def sent_in(step: RecordedStep) -> Sequence[RecordedMessage]:
     return step.sends
 
 
-def add_rejection(narration: Narration, rule: str, reason: str) -> None:
+def add_violation(narration: Narration, rule: str, reason: str) -> None:
     """Mark the last step as the one that breaks a rule."""
     narration.title = f"Step {narration.skipped + len(narration.steps)} breaks {rule}"
     if narration.steps:
@@ -227,8 +227,8 @@ def narrate_trace(path: Path, format: FormatName, end: int | None = None) -> Nar
     skipped = narration.skipped
     if skipped:
         narration.remarks.append(f"The first {skipped:,} steps are not shown. --at NUMBER ends at another step.")
-    if judgement.rejection and skipped + len(narration.steps) > judgement.checked:
-        add_rejection(narration, judgement.rejection.rule, judgement.rejection.reason)
+    if judgement.violation and skipped + len(narration.steps) > judgement.checked:
+        add_violation(narration, judgement.violation.rule, judgement.violation.reason)
     return narration
 
 
@@ -247,5 +247,5 @@ def narrate_schedule(saved: SavedSchedule) -> Narration:
     if saved.rule in PANIC_RULES:
         narration.explanation = saved.reason
     else:
-        add_rejection(narration, saved.rule, saved.reason)
+        add_violation(narration, saved.rule, saved.reason)
     return narration

@@ -100,8 +100,8 @@ def test_each_question_has_a_mistake() -> None:
 def test_the_first_advice_is_about_the_mistake(mistake: str) -> None:
     judgement = check_adapter(Mistaken(mistake))
     question = BY_SCRIPT[FOUND_BY[mistake]]
-    assert judgement.rejection is not None, str(judgement)
-    assert judgement.rejection.event == question.text, str(judgement)
+    assert judgement.violation is not None, str(judgement)
+    assert judgement.violation.event == question.text, str(judgement)
     assert f"\n    advice: {question.advice}" in str(judgement)
 
 

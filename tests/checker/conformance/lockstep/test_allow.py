@@ -13,7 +13,7 @@ from raftproof.conformance.lockstep.harm_search import HarmSearch
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter
 from raftproof.conformance.suite.seeds import judge_seeds
 from raftproof.errors import UsageError
-from raftproof.judgement import Difference, Judgement, Rejection
+from raftproof.judgement import Deviation, Judgement, Violation
 from raftproof.raft import MUTANTS
 from raftproof.tasks import Tasks
 from tests.checker.conformance.lockstep.adapters import COMMAND, Ask, Changed
@@ -26,13 +26,13 @@ def mutant(name: str) -> ReferenceAdapter:
 def test_figure_8_is_not_accepted_by_the_name_of_its_action() -> None:
     adapter = [*COMMAND, "--mutant", "commit-old-terms"]
     judgement = judge_lockstep(adapter, steps=1200, seed=1, allow=["RefuseAppendEntries", "AdvanceCommitIndex"])
-    assert judgement.verdict == "differs"
+    assert judgement.verdict == "deviates"
     assert "seed 1: unsafe: commit-of-old-terms; no property violated" in str(judgement).splitlines()[0]
 
 
 def test_the_search_finds_the_harm_of_an_allowed_difference() -> None:
     plan = LockstepPlan(steps=200, seed=3, allow=("no-up-to-date-check",))
-    rejection = judge_adapter(mutant("vote-for-whoever-asks-first"), plan).rejection
+    rejection = judge_adapter(mutant("vote-for-whoever-asks-first"), plan).violation
     assert rejection is not None
     assert "of a search that began with the differences" in rejection.where
 
@@ -73,7 +73,7 @@ def test_an_allowed_difference_does_not_excuse_an_adapter_that_does_nothing() ->
 def test_a_difference_that_only_the_search_meets_counts() -> None:
     adapter = skipping_terms(after_runs=1)
     plan = LockstepPlan(steps=100, seed=1, allow=("skip-terms",))
-    assert [difference.condition for difference in judge_adapter(adapter, plan).unsafe] == ["UpdateTerm.vote"]
+    assert [difference.guard for difference in judge_adapter(adapter, plan).unsafe] == ["UpdateTerm.vote"]
 
 
 def test_a_search_without_time_is_incomplete() -> None:
@@ -93,7 +93,7 @@ def test_an_unknown_name_is_refused_before_the_adapter_starts() -> None:
 
 def test_of_several_seeds_the_unsafe_one_is_reported() -> None:
     def judge(seed: int, **_: Any) -> Judgement:
-        difference = Difference(Rejection("", "", "", ""), f"of seed {seed}", is_unsafe=seed == 2)
-        return Judgement("", 1, "steps", "", differences=(difference,))
+        difference = Deviation(Violation("", "", "", ""), f"of seed {seed}", is_unsafe=seed == 2)
+        return Judgement("", 1, "steps", "", deviations=(difference,))
 
     assert judge_seeds(judge, range(1, 4), Tasks()).unsafe

@@ -21,7 +21,7 @@ def lockstep(*arguments: str) -> int:
 def test_a_correct_adapter(capsys: pytest.CaptureFixture[str]) -> None:
     assert lockstep("--steps", "800", "--seed", "1", "--json", "-") == 0
     document = json.loads(capsys.readouterr().out)
-    assert (document["verdict"], document["unit"], document["rejection"]) == ("accept", "steps", None)
+    assert (document["verdict"], document["unit"], document["violation"]) == ("accept", "steps", None)
     assert document["details"]["recoveries"] == "2 (the reference: 2)"
 
 
@@ -51,8 +51,8 @@ def test_a_wrong_adapter_is_saved_and_replayed(tmp_path: Path, capsys: pytest.Ca
     found = schedules.read_schedule(file)
     trace.write_bytes(b"".join(schedules.msgspec.json.encode(line) + b"\n" for line in (found.header, *found.trace)))
     judged = judge_trace(trace)
-    assert judged.rejection is not None
-    assert judged.rejection.rule == found.rule == "Leader Completeness"
+    assert judged.violation is not None
+    assert judged.violation.rule == found.rule == "Leader Completeness"
 
 
 @pytest.mark.thorough
@@ -83,7 +83,7 @@ def test_a_schedule_that_is_not_possible_says_nothing(tmp_path: Path) -> None:
     schedules.write_schedule(changed, file)
     judgement = replay_lockstep(COMMAND, file)
     assert judgement.verdict == "inconclusive"
-    assert "were not possible or had no effect" in judgement.why
+    assert "were not possible or had no effect" in judgement.inconclusive_reason
 
 
 NO_SUCH_SERVER = """{"format": "raftproof/lockstep/1", "servers": ["1"], "network": "any", "seed": 1, "rule": "",

@@ -83,7 +83,7 @@ def test_a_needed_event_without_a_visible_effect_stays_in_the_schedule() -> None
 def test_a_lying_adapter_is_found(fault: str) -> None:
     """Without "double-vote": it changes responses that the reference does not send."""
     judgement = judge_adapter(lying(fault), LockstepPlan(seed=1, runs=20))
-    assert judgement.verdict == ("differs" if fault in ("raise-match", "wrong-term") else "reject"), str(judgement)
+    assert judgement.verdict == ("deviates" if fault in ("raise-match", "wrong-term") else "reject"), str(judgement)
 
 
 @pytest.mark.thorough

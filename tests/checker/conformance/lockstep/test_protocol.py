@@ -79,8 +79,8 @@ STOPPING_PROCESSES = {
 def test_an_implementation_that_stops_is_rejected(text: str, reason: str) -> None:
     with closing(AdapterProcess(program(text))) as adapter:
         judgement = judge_adapter(adapter, LockstepPlan(servers=1, steps=10, shrink_requests=2))
-    assert judgement.rejection is not None
-    assert judgement.rejection.rule == "No Panic"
+    assert judgement.violation is not None
+    assert judgement.violation.rule == "No Panic"
     with closing(AdapterProcess(program(text))) as adapter:
         adapter.ask(BEGIN)
         with pytest.raises(StoppedError, match=reason):
@@ -110,8 +110,8 @@ def test_silence_is_inconclusive(answers: int, awaited: str) -> None:
     ) as adapter:
         judgement = judge_adapter(adapter, LockstepPlan(servers=1, steps=10))
     assert judgement.verdict == "inconclusive"
-    assert f"has not responded to {awaited}" in judgement.why
-    assert "within 0.1 s" in judgement.why
+    assert f"has not responded to {awaited}" in judgement.inconclusive_reason
+    assert "within 0.1 s" in judgement.inconclusive_reason
 
 
 def test_time_without_a_processor_does_not_count(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -284,8 +284,8 @@ def test_a_bad_answer(change: Any, complaint: str) -> None:
 
 def test_an_error_is_a_rejection() -> None:
     judgement = judge_adapter(Changed(answering("heartbeat", {"error": "index out of range"})), LockstepPlan(seed=1))
-    assert judgement.rejection is not None
-    assert (judgement.rejection.rule, judgement.rejection.reason) == ("No Panic", "index out of range")
+    assert judgement.violation is not None
+    assert (judgement.violation.rule, judgement.violation.reason) == ("No Panic", "index out of range")
     assert judgement.details["schedule"].startswith("1 requests")
 
 
@@ -317,6 +317,6 @@ def test_crashes_within_steps_are_asked_only_of_who_can() -> None:
 
 def test_the_command_line_of_the_reference_adapter() -> None:
     judgement = judge_lockstep([*COMMAND, "--mutant", "half-rounded-down"], steps=100, seed=1)
-    assert judgement.rejection is not None
+    assert judgement.violation is not None
     assert judgement.subject == "raftimpl, mutant half-rounded-down in lockstep, seed 1"
-    assert judgement.rejection.rule == "Election Safety"
+    assert judgement.violation.rule == "Election Safety"

@@ -81,7 +81,7 @@ def busy(request: Mapping[str, Any], ask: Ask) -> Any:
 def test_an_adapter_that_does_nothing_is_not_accepted(change: Any, lacks: str) -> None:
     judgement = judge_adapter(Changed(change), LockstepPlan(steps=800, seed=1))
     assert judgement.verdict == "inconclusive"
-    assert judgement.why.startswith(f"{lacks}: 0, but ")
+    assert judgement.inconclusive_reason.startswith(f"{lacks}: 0, but ")
 
 
 def test_an_adapter_that_does_not_recover_is_not_accepted() -> None:
@@ -95,7 +95,7 @@ def test_an_adapter_that_does_not_recover_is_not_accepted() -> None:
 
     judgement = judge_adapter(Changed(change), LockstepPlan(seed=1))
     assert judgement.verdict == "inconclusive"
-    assert "does not recover" in judgement.why
+    assert "does not recover" in judgement.inconclusive_reason
 
 
 def test_an_adapter_that_cannot_crash_within_a_step_crashes_after_it() -> None:
@@ -138,12 +138,15 @@ def test_plans_that_make_no_sense(plan: dict[str, int], fault: str) -> None:
 
 def test_no_time_at_all() -> None:
     judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(max_seconds=0))
-    assert (judgement.verdict, judgement.why) == ("inconclusive", "time limit reached after 0 of 2,000 requests")
+    assert (judgement.verdict, judgement.inconclusive_reason) == (
+        "inconclusive",
+        "time limit reached after 0 of 2,000 requests",
+    )
 
 
 @pytest.mark.parametrize("runs", [None, 1])
 def test_too_little_time_is_no_accept(runs: int | None) -> None:
     judgement = judge_adapter(ReferenceAdapter(), LockstepPlan(steps=500_000, runs=runs, max_seconds=0.3))
     assert judgement.verdict == "inconclusive"
-    assert judgement.why.startswith("time limit reached after ")
+    assert judgement.inconclusive_reason.startswith("time limit reached after ")
     assert judgement.checked

@@ -64,8 +64,8 @@ def test_figure_8_accepts_the_reference() -> None:
 def test_figure_8_shows_the_harm_of_committing_old_terms(allow: tuple[str, ...]) -> None:
     judgement = judge_script_on(committing_old_terms(), "figure-8", allow)
     assert judgement.verdict == "reject"
-    assert judgement.rejection.rule == "Leader Completeness"
-    assert [difference.condition for difference in judgement.differences] == ["commit-of-old-terms"]
+    assert judgement.violation.rule == "Leader Completeness"
+    assert [difference.guard for difference in judgement.deviations] == ["commit-of-old-terms"]
 
 
 @pytest.mark.parametrize("batch", range(1, 9))
@@ -77,7 +77,10 @@ def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypat
     monkeypatch.setattr(reference_adapter.ReferenceServer, "can", ())
     judgement = judge_script_on(committing_old_terms(), "figure-8")
     assert judgement.verdict == ("reject" if batch <= 5 else "inconclusive")
-    assert batch <= 5 or "acknowledges no old entry unless it also gets one of the new term" in judgement.why
+    assert (
+        batch <= 5
+        or "acknowledges no old entry unless it also gets one of the new term" in judgement.inconclusive_reason
+    )
 
 
 @pytest.mark.parametrize(
@@ -91,7 +94,7 @@ def test_figure_8_accepts_the_bug_with_no_size_of_messages(batch: int, monkeypat
 def test_figure_8_is_inconclusive_if_the_adapter_cannot_follow(do: str, response: dict[str, Any], reason: str) -> None:
     judgement = judge_script_on(responding(do, response), "figure-8")
     assert judgement.verdict == "inconclusive"
-    assert reason in judgement.why
+    assert reason in judgement.inconclusive_reason
 
 
 def test_figure_8_is_inconclusive_if_nothing_is_overwritten() -> None:
@@ -103,11 +106,11 @@ def test_figure_8_is_inconclusive_if_nothing_is_overwritten() -> None:
         return {"steps": []} if is_last_stage else ask(request)
 
     judgement = judge_script_on(Changed(lose_the_last_stage), "figure-8")
-    assert "does not overwrite" in judgement.why
+    assert "does not overwrite" in judgement.inconclusive_reason
 
 
 def test_a_failure_of_the_library_is_rejected() -> None:
-    rejection = judge_script_on(responding("heartbeat", {"error": "boom"}), "figure-8").rejection
+    rejection = judge_script_on(responding("heartbeat", {"error": "boom"}), "figure-8").violation
     assert (rejection.rule, rejection.reason) == ("No Panic", "boom")
 
 

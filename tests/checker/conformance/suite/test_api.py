@@ -50,7 +50,7 @@ def test_two_bugs_are_both_listed_and_saved(tmp_path: Path) -> None:
     assert f"finding 2 of {len(schedules)}:" in str(judgement)
     for schedule in schedules:
         assert f"breaks {schedule.rule}" in str(judgement)
-        assert replay_adapter(ReferenceAdapter(TwoBugs), schedule, "").rejection.rule == schedule.rule
+        assert replay_adapter(ReferenceAdapter(TwoBugs), schedule, "").violation.rule == schedule.rule
 
 
 def plain(request: Mapping[str, Any], ask: Ask) -> Any:
@@ -76,7 +76,7 @@ def test_an_adapter_that_ignores_a_request_is_not_accepted(ignored: str, figure:
     adapter = Changed(lambda request, ask: {"steps": []} if request["do"].startswith(ignored) else ask(request))
     judgement = judged(adapter, 0.015)
     assert judgement.verdict == "inconclusive"
-    assert figure in judgement.why
+    assert figure in judgement.inconclusive_reason
 
 
 def failing_once(do: str, failure: Any) -> Changed:
@@ -96,8 +96,8 @@ def failing_once(do: str, failure: Any) -> Changed:
 @pytest.mark.parametrize("failure", [{"error": "boom"}, NoResponseError("boom")])
 def test_a_failure_in_a_script_is_not_lost(failure: Any) -> None:
     judgement = judged(failing_once("propose", failure), 0.001, (5,))
-    assert judgement.why.startswith("script figure-8")
-    assert "boom" in judgement.why
+    assert judgement.inconclusive_reason.startswith("script figure-8")
+    assert "boom" in judgement.inconclusive_reason
 
 
 def test_a_script_that_the_library_cannot_follow_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -113,7 +113,7 @@ def test_a_panic_in_an_undeclared_change_is_rejected() -> None:
             return {"error": "boom"}
         return ask(request) | ({"can": []} if request["do"] == "begin" else {})
 
-    assert judged(Changed(change), 0.005).rejection.reason == "boom"
+    assert judged(Changed(change), 0.005).violation.reason == "boom"
 
 
 @pytest.mark.parametrize("has_bug", [True, False])
@@ -152,15 +152,15 @@ def test_an_adapter_that_ends_after_an_error_is_started_again() -> None:
 def test_no_time_is_no_accept() -> None:
     judgement = judge_suite_on(ReferenceAdapter(), LockstepPlan(max_seconds=0))
     assert judgement.verdict == "inconclusive"
-    assert "time limit" in judgement.why
+    assert "time limit" in judgement.inconclusive_reason
 
 
 @pytest.mark.thorough
 def test_workers_change_no_result() -> None:
     buggy = [*COMMAND, "--mutant", "compare-term-only"]
     one, two = (judge_lockstep_suite(buggy, 1, servers=3, effort=0.02, workers=workers) for workers in (1, 2))
-    assert one.rejection is not None
-    assert (one.rejection, one.details, one.checked) == (two.rejection, two.details, two.checked)
+    assert one.violation is not None
+    assert (one.violation, one.details, one.checked) == (two.violation, two.details, two.checked)
 
 
 def test_the_command_runs_the_suite_and_draws_each_finding(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -105,4 +105,4 @@ def test_a_mutant_is_rejected(name: str) -> None:
     assert finding.rejection.rule == violated
     assert len(finding.schedule.events) <= MAX_REQUESTS
     assert replay_adapter(ReferenceAdapter(MUTANTS[name].variant), finding.schedule, name).verdict == "reject"
-    assert replay_adapter(ReferenceAdapter(), finding.schedule, name, strict=True).rejection is None
+    assert replay_adapter(ReferenceAdapter(), finding.schedule, name, strict=True).violation is None

@@ -197,10 +197,10 @@ def test_each_false_condition_must_be_allowed(what: str, tmp_path: Path) -> None
     records, names = STEPS[what]
     judgement = judged(tmp_path, records, allow=names, strict=True)
     assert judgement.is_accepted, str(judgement)
-    assert [difference.condition for difference in judgement.differences] == names
+    assert [difference.guard for difference in judgement.deviations] == names
     for name in names:
         others = CONDITIONS.keys() - {name}
-        assert judged(tmp_path, records, allow=others).verdict == "differs", name
+        assert judged(tmp_path, records, allow=others).verdict == "deviates", name
         assert judged(tmp_path, records, allow=others, strict=True).verdict == "reject", name
 
 
@@ -209,7 +209,7 @@ def test_actions_stand_for_their_harmless_conditions(what: str, tmp_path: Path) 
     records, names = STEPS[what]
     unsafe = [name for name in names if CONDITIONS[name].is_needed]
     judgement = judged(tmp_path, records, allow=[*ACTIONS, "Network"])
-    assert judgement.verdict == ("differs" if unsafe else "accept"), str(judgement)
+    assert judgement.verdict == ("deviates" if unsafe else "accept"), str(judgement)
     summary = str(judgement).splitlines()[0].split(".jsonl: ")[1]
     assert summary.startswith(f"unsafe: {', '.join(unsafe)}; no property" if unsafe else "no property")
 
@@ -219,8 +219,8 @@ def test_an_allowed_difference_is_still_called_unsafe(tmp_path: Path, capsys: py
     assert main(command) == 0
     assert ": unsafe: no-up-to-date-check (allowed); no property violated" in capsys.readouterr().out.splitlines()[0]
     assert main([*command, "--json", "-"]) == 0
-    (difference,) = json.loads(capsys.readouterr().out)["differences"]
-    assert difference.items() >= {"condition": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
+    (difference,) = json.loads(capsys.readouterr().out)["deviations"]
+    assert difference.items() >= {"guard": "no-up-to-date-check", "is_unsafe": True, "is_allowed": True}.items()
 
 
 def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
@@ -233,6 +233,6 @@ def test_names_are_checked_in_python_too(tmp_path: Path) -> None:
 
 def test_the_fixture_fails_unless_the_condition_is_named(judge: Judge, tmp_path: Path) -> None:
     file = written(tmp_path, BEHIND)
-    with pytest.raises(pytest.fail.Exception, match=r"DIFFERS: .*: unsafe: no-up-to-date-check"):
+    with pytest.raises(pytest.fail.Exception, match=r"DEVIATES: .*: unsafe: no-up-to-date-check"):
         judge.trace(file, allow=["HandleRequestVote"], allow_inconclusive=True)
     assert judge.trace(file, allow=["no-up-to-date-check"]).unsafe

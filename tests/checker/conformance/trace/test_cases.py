@@ -20,7 +20,7 @@ def verdict(path: Path) -> str:
         judgement = judge_trace(path, "etcd" if path.suffix == ".ndjson" else "raftproof")
     except FormatError as error:
         return f"refused in line {error.line}"
-    first = judgement.rejection or next((difference.first for difference in judgement.differences), None)
+    first = judgement.violation or next((difference.first for difference in judgement.deviations), None)
     return f"{judgement.verdict}, {first.where}: {first.rule}" if first else judgement.verdict
 
 

@@ -140,7 +140,7 @@ UNSAFE = {
 @pytest.mark.parametrize("name", UNSAFE)
 def test_applying_late_excuses_nothing_else(name: str, tmp_path: Path) -> None:
     judgement = judged(tmp_path, trace(UNSAFE[name]))
-    assert [difference.condition for difference in judgement.unsafe] == [name], str(judgement)
+    assert [difference.guard for difference in judgement.unsafe] == [name], str(judgement)
 
 
 def test_a_new_server_needs_a_quorum_of_the_initial_members(tmp_path: Path) -> None:
@@ -188,8 +188,8 @@ REJECTED = {
 def test_a_violated_property_is_rejected_even_if_all_guards_are_waived(what: str, mode: str, tmp_path: Path) -> None:
     steps, violated = REJECTED[what]
     judgement = judged(tmp_path, trace(steps, mode), allow=CONDITIONS)
-    assert judgement.rejection is not None, str(judgement)
-    assert (judgement.rejection.rule, judgement.checked) == (violated, len(steps) - 1)
+    assert judgement.violation is not None, str(judgement)
+    assert (judgement.violation.rule, judgement.checked) == (violated, len(steps) - 1)
 
 
 # The same in the format of etcd's raft

@@ -34,7 +34,7 @@ def verdict(folder: Path, steps: list[Step]) -> str:
     file = folder / "trace.jsonl"
     file.write_text("".join(json.dumps(record) + "\n" for record in (trace.header("123"), *steps)))
     judgement = judge_trace(file)
-    return judgement.rejection.rule if judgement.rejection else judgement.verdict
+    return judgement.violation.rule if judgement.violation else judgement.verdict
 
 
 def first(steps: list[Step], field: str) -> Any:

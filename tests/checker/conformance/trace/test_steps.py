@@ -81,36 +81,36 @@ CHANGES = [
     # election
     ("election", -3, "state.term", 2, "UpdateTerm", "Terms Never Go Back"),
     ("election", -3, "state.vote", "b", "UpdateTerm", "One Vote a Term"),
-    ("election", -3, "state.votes", ["a", "b"], "HandleVote", "differs"),
+    ("election", -3, "state.votes", ["a", "b"], "HandleVote", "deviates"),
     ("election", -3, "state.last", 1, "HandleAppendEntries", "inconclusive"),
-    ("election", -3, "sends.0.last_index", 1, "RequestVote", "differs"),
-    ("election", -3, "sends.0.last_term", 1, "RequestVote", "differs"),
-    ("election", -3, "sends.0.term", 2, "UpdateTerm", "differs"),
+    ("election", -3, "sends.0.last_index", 1, "RequestVote", "deviates"),
+    ("election", -3, "sends.0.last_term", 1, "RequestVote", "deviates"),
+    ("election", -3, "sends.0.term", 2, "UpdateTerm", "deviates"),
     ("election", -2, "state.vote", None, "HandleRequestVote", "One Vote a Term"),
     ("election", -2, "state.vote", "c", "HandleRequestVote", "One Vote a Term"),
     ("election", -2, "sends.0.to", "c", "HandleRequestVote", "One Vote a Term"),
-    ("election", -2, "message.last_index", 1, "Network", "differs"),
+    ("election", -2, "message.last_index", 1, "Network", "deviates"),
     ("election", -2, "state.role", "leader", "BecomeLeader", "Election Safety"),
     ("election", -2, "state.commit", 1, "AdvanceCommitIndex", "State Machine Safety"),
-    ("election", -1, "message.granted", False, "Network", "differs"),
-    ("election", -1, "state.commit", 1, "AdvanceCommitIndex", "differs"),
-    ("election", -1, "state.match.b", 1, "HandleAcknowledgement", "differs"),
-    ("election", -1, "log.entries.0.term", 2, "ClientRequest", "differs"),
-    ("election", -1, "sends.0.entries.0.term", 2, "AppendEntries", "differs"),
+    ("election", -1, "message.granted", False, "Network", "deviates"),
+    ("election", -1, "state.commit", 1, "AdvanceCommitIndex", "deviates"),
+    ("election", -1, "state.match.b", 1, "HandleAcknowledgement", "deviates"),
+    ("election", -1, "log.entries.0.term", 2, "ClientRequest", "deviates"),
+    ("election", -1, "sends.0.entries.0.term", 2, "AppendEntries", "deviates"),
     ("election", -1, "sends.0.entries.0.data", "other", "Log Matching", "Log Matching"),
-    ("election", -1, "sends.0.prev_index", 1, "AppendEntries", "differs"),
-    ("election", -1, "sends.0.prev_term", 1, "AppendEntries", "differs"),
-    ("election", -1, "sends.0.commit", 1, "AppendEntries", "differs"),
+    ("election", -1, "sends.0.prev_index", 1, "AppendEntries", "deviates"),
+    ("election", -1, "sends.0.prev_term", 1, "AppendEntries", "deviates"),
+    ("election", -1, "sends.0.commit", 1, "AppendEntries", "deviates"),
     # commitment
     ("commitment", -3, "log.entries.0.data", "other", "Log Matching", "Log Matching"),
     ("commitment", -3, "log.entries.0.term", 2, "HandleAppendEntries", "Acknowledged Entries Stay"),
     ("commitment", -3, "sends.0.index", 2, "AcknowledgeCommitted", "Acknowledged Entries Stay"),
-    ("commitment", -3, "state.commit", 1, "HandleAppendEntries", "differs"),
-    ("commitment", -3, "sends.0.success", False, "RefuseAppendEntries", "differs"),
-    ("commitment", -2, "state.match.b", 2, "HandleAcknowledgement", "differs"),
-    ("commitment", -2, "state.match.c", 1, "HandleAcknowledgement", "differs"),
+    ("commitment", -3, "state.commit", 1, "HandleAppendEntries", "deviates"),
+    ("commitment", -3, "sends.0.success", False, "RefuseAppendEntries", "deviates"),
+    ("commitment", -2, "state.match.b", 2, "HandleAcknowledgement", "deviates"),
+    ("commitment", -2, "state.match.c", 1, "HandleAcknowledgement", "deviates"),
     ("commitment", -2, "state.commit", 2, "AdvanceCommitIndex", "State Machine Safety"),
-    ("commitment", -1, "state.commit", 0, "HandleAppendEntries", "differs"),
+    ("commitment", -1, "state.commit", 0, "HandleAppendEntries", "deviates"),
     # truncation
     (
         "truncation",
@@ -128,37 +128,37 @@ CHANGES = [
     ("restart", -2, "state.term", 0, "Restart", "Terms Never Go Back"),
     ("restart", -2, "state.commit", 2, "Restart", "State Machine Safety"),
     ("restart", -2, "state.last", 0, "Restart", "Applied Entries Stay"),
-    ("restart", -2, "state.role", "candidate", "Restart", "differs"),
-    ("restart", -1, "sends.0.last_index", 0, "RequestVote", "differs"),
+    ("restart", -2, "state.role", "candidate", "Restart", "deviates"),
+    ("restart", -1, "sends.0.last_index", 0, "RequestVote", "deviates"),
     # snapshot
-    ("snapshot", -3, "sends.0.index", 2, "AppendEntries", "differs"),
-    ("snapshot", -3, "sends.0.index_term", 2, "AppendEntries", "differs"),
-    ("snapshot", -2, "state.commit", 0, "HandleAppendEntries", "differs"),
+    ("snapshot", -3, "sends.0.index", 2, "AppendEntries", "deviates"),
+    ("snapshot", -3, "sends.0.index_term", 2, "AppendEntries", "deviates"),
+    ("snapshot", -2, "state.commit", 0, "HandleAppendEntries", "deviates"),
     ("snapshot", -2, "log.entries.0.term", 2, "HandleAppendEntries", "State Machine Safety"),
     # heartbeat
-    ("heartbeat", -2, "sends.0.commit", 2, "AppendEntries", "differs"),
-    ("heartbeat", -2, "sends.0.to", "c", "AppendEntries", "differs"),
+    ("heartbeat", -2, "sends.0.commit", 2, "AppendEntries", "deviates"),
+    ("heartbeat", -2, "sends.0.to", "c", "AppendEntries", "deviates"),
     ("heartbeat", -1, "state.commit", 2, "HandleAppendEntries", "State Machine Safety"),
     # pre-vote
-    ("pre-vote", -3, "sends.0.term", 0, "RequestPreVote", "differs"),
-    ("pre-vote", -3, "sends.0.last_index", 1, "RequestPreVote", "differs"),
-    ("pre-vote", -2, "sends.0.to", "c", "HandleRequestPreVote", "differs"),
-    ("pre-vote", -2, "sends.0.term", 2, "HandleRequestPreVote", "differs"),
-    ("pre-vote", -2, "state.term", 1, "UpdateTerm", "differs"),
+    ("pre-vote", -3, "sends.0.term", 0, "RequestPreVote", "deviates"),
+    ("pre-vote", -3, "sends.0.last_index", 1, "RequestPreVote", "deviates"),
+    ("pre-vote", -2, "sends.0.to", "c", "HandleRequestPreVote", "deviates"),
+    ("pre-vote", -2, "sends.0.term", 2, "HandleRequestPreVote", "deviates"),
+    ("pre-vote", -2, "state.term", 1, "UpdateTerm", "deviates"),
     # transfer
     ("transfer", -3, "state.term", 3, "UpdateTerm", "Terms Never Go Back"),
     ("transfer", -2, "state.role", "leader", "BecomeLeader", "Election Safety"),
-    ("transfer", -1, "message.granted", False, "Network", "differs"),
+    ("transfer", -1, "message.granted", False, "Network", "deviates"),
     # membership
-    ("membership", -4, "state.commit", 2, "AdvanceCommitIndex", "differs"),
-    ("membership", -2, "state.configuration.voters", ["a", "b", "c"], "Apply", "differs"),
-    ("membership", -2, "state.configuration.voters", ["a", "b", "d"], "Apply", "differs"),
-    ("membership", -5, "state.commit", 2, "HandleAppendEntries", "differs"),
+    ("membership", -4, "state.commit", 2, "AdvanceCommitIndex", "deviates"),
+    ("membership", -2, "state.configuration.voters", ["a", "b", "c"], "Apply", "deviates"),
+    ("membership", -2, "state.configuration.voters", ["a", "b", "d"], "Apply", "deviates"),
+    ("membership", -5, "state.commit", 2, "HandleAppendEntries", "deviates"),
     # joint consensus
     ("joint consensus", -6, "state.commit", 3, "AdvanceCommitIndex", "State Machine Safety"),
-    ("joint consensus", -6, "state.configuration.outgoing", ["b"], "Apply", "differs"),
-    ("joint consensus", -3, "state.commit", 3, "AdvanceCommitIndex", "differs"),
-    ("joint consensus", -1, "state.configuration.voters", ["a", "b", "c"], "Apply", "differs"),
+    ("joint consensus", -6, "state.configuration.outgoing", ["b"], "Apply", "deviates"),
+    ("joint consensus", -3, "state.commit", 3, "AdvanceCommitIndex", "deviates"),
+    ("joint consensus", -1, "state.configuration.voters", ["a", "b", "c"], "Apply", "deviates"),
 ]
 
 
@@ -174,11 +174,11 @@ def test_a_change_breaks_a_rule(
 def require_difference(folder: Path, records: list[Record], steps: int, rule: str, answer: str) -> None:
     """Check that a trace is rejected by `rule` after some steps if judged strictly, and its answer if not."""
     strict = judged(folder, records, strict=True)
-    assert strict.rejection is not None
-    assert (strict.rejection.rule, strict.checked) == (rule, steps), str(strict)
+    assert strict.violation is not None
+    assert (strict.violation.rule, strict.checked) == (rule, steps), str(strict)
     judgement = judged(folder, records)
-    assert (judgement.rejection.rule if judgement.rejection else judgement.verdict) == answer, str(judgement)
-    assert answer == "Log Matching" or judgement.differences[0].first == strict.rejection
+    assert (judgement.violation.rule if judgement.violation else judgement.verdict) == answer, str(judgement)
+    assert answer == "Log Matching" or judgement.deviations[0].first == strict.violation
     assert judgement.checked >= steps
 
 
@@ -197,19 +197,19 @@ MORE = {
     "a vote for a log that is behind": (
         [step("c", "timeout", state(1, "c", "candidate", 0, 0)),
          step("c", "timeout", state(2, "c", "candidate", 0, 0), ask("cb", 2)),
-         gets(ask("cb", 2), state(2, "c", "follower", 1, 1), vote("bc", 2))], "HandleRequestVote", "differs"),
-    "a term that nobody has started": ([step("b", "other", state(5, None, "follower", 1, 1))], "UpdateTerm", "differs"),
+         gets(ask("cb", 2), state(2, "c", "follower", 1, 1), vote("bc", 2))], "HandleRequestVote", "deviates"),
+    "a term without an election": ([step("b", "other", state(5, None, "follower", 1, 1))], "UpdateTerm", "deviates"),
     "a term that goes back": ([step("b", "other", state(0, None, "follower", 1, 1))],
         "UpdateTerm", "Terms Never Go Back"),
     "a leader without votes": (
         [step("c", "timeout", state(1, "c", "leader", 0, 1), log=log(0, entry(1)))], "BecomeLeader", "Election Safety"),
     "a leader that starts an election": ([step("a", "timeout", state(2, "a", "candidate", 1, 1))],
-        "Timeout", "differs"),
+        "Timeout", "deviates"),
     "a leader that deletes": (
         [step("a", "other", state(1, "a", "leader", 1, 0), log=log(0))], "Leader Append-Only", "Applied Entries Stay"),
     "a follower that appends by itself": (
         [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, entry(1)))],
-        "HandleAppendEntries", "differs"),
+        "HandleAppendEntries", "deviates"),
     "entries of no leader": (
         [step("b", "other", FOLLOWS, append("bc", 1, (0, 0), [FIRST], 1))], "AppendEntries", "Election Safety"),
     "a heartbeat of no leader": ([step("b", "other", FOLLOWS, message("Heartbeat", "bc", 1))],
@@ -220,32 +220,32 @@ MORE = {
     "a snapshot of what is not committed": (
         [step("a", "propose", state(1, "a", "leader", 1, 2), log=log(1, entry(1))),
          step("a", "other", state(1, "a", "leader", 1, 2),
-              message("InstallSnapshot", "ac", 1, index=2, index_term=1))], "AppendEntries", "differs"),
-    "a message that nobody has sent": ([gets(BEAT, FOLLOWS)], "Network", "differs"),
+              message("InstallSnapshot", "ac", 1, index=2, index_term=1))], "AppendEntries", "deviates"),
+    "a message that nobody has sent": ([gets(BEAT, FOLLOWS)], "Network", "deviates"),
     "a request for a vote of no candidate": ([step("b", "other", FOLLOWS, ask("bc", 1, 1, 1))],
-        "RequestVote", "differs"),
+        "RequestVote", "deviates"),
     "a vote that nobody has asked for": ([step("b", "other", FOLLOWS, vote("bc", 1))],
         "HandleRequestVote", "One Vote a Term"),
     "an acknowledgement of what it has not": ([step("c", "other", state(0, None, "follower", 0, 0),
                                                     success("ca", 0, 1))],
         "HandleAppendEntries", "Acknowledged Entries Stay"),
     "a refusal of what it has": (
-        [gets(append("ab", 1, (1, 1), [], 1), FOLLOWS, refusal("ba", 1))], "RefuseAppendEntries", "differs"),
+        [gets(append("ab", 1, (1, 1), [], 1), FOLLOWS, refusal("ba", 1))], "RefuseAppendEntries", "deviates"),
     "a match index that goes back": ([step("a", "other", {**LEADS, "match": {"b": 0}})],
-        "HandleAcknowledgement", "differs"),
+        "HandleAcknowledgement", "deviates"),
     "a pre-vote that nobody has asked for": (
-        [step("b", "other", FOLLOWS, vote("bc", 2, "PreVoteResponse"))], "HandleRequestPreVote", "differs"),
-    "a pre-vote of a leader": ([step("a", "other", LEADS, ask("ab", 2, 1, 1, "PreVote"))], "RequestPreVote", "differs"),
+        [step("b", "other", FOLLOWS, vote("bc", 2, "PreVoteResponse"))], "HandleRequestPreVote", "deviates"),
+    "a leader's pre-vote": ([step("a", "other", LEADS, ask("ab", 2, 1, 1, "PreVote"))], "RequestPreVote", "deviates"),
     "a membership change of no leader": (
-        [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, CHANGE))], "HandleAppendEntries", "differs"),
+        [step("b", "propose", state(1, "a", "follower", 1, 2), log=log(1, CHANGE))], "HandleAppendEntries", "deviates"),
     "a change of what is not committed": (
         [step("a", "propose", state(1, "a", "leader", 1, 2, configuration=FOUR), log=log(1, CHANGE))],
-        "Apply", "differs"),
+        "Apply", "deviates"),
     "a change of two voters at once": (
         [step("a", "propose", state(1, "a", "leader", 1, 2),
-              log=log(1, entry(1, configuration={"voters": ["a", "d"]})))], "ChangeConfiguration", "differs"),
+              log=log(1, entry(1, configuration={"voters": ["a", "d"]})))], "ChangeConfiguration", "deviates"),
     "a configuration that was never in force": (
-        [step("b", "start", state(1, "a", "follower", 1, 1, configuration=FOUR))], "Restart", "differs"),
+        [step("b", "start", state(1, "a", "follower", 1, 1, configuration=FOUR))], "Restart", "deviates"),
     "a crash that loses an entry": ([step("b", "start", state(1, "a", "follower", 0, 0), log=log(0))],
         "Restart", "Applied Entries Stay"),
 }  # fmt: skip
@@ -275,21 +275,21 @@ def test_harm_is_found_after_a_difference(options: list[str], code: int, tmp_pat
 
 def test_the_harm_is_named_and_the_difference_listed(tmp_path: Path) -> None:
     judgement = judged(tmp_path, [*BEHIND, LEADS_WITHOUT_IT])
-    assert judgement.rejection is not None
-    assert judgement.rejection.rule == "Leader Completeness"
-    assert [(one.first.rule, one.count) for one in judgement.differences] == [("HandleRequestVote", 1)]
+    assert judgement.violation is not None
+    assert judgement.violation.rule == "Leader Completeness"
+    assert [(one.first.rule, one.count) for one in judgement.deviations] == [("HandleRequestVote", 1)]
 
 
 def test_a_state_that_is_unknown_after_a_difference_is_inconclusive(tmp_path: Path) -> None:
     records = [header(), *COMMITMENT, step("b", "other", state(1, "a", "follower", 1, 3))]
     judgement = judged(tmp_path, records, allow=["HandleAppendEntries.log"])
     assert judgement.verdict == "inconclusive"
-    assert "the log of b is unknown: it ends at 3, not at 1" in judgement.why
+    assert "the log of b is unknown: it ends at 3, not at 1" in judgement.inconclusive_reason
 
 
 def test_a_difference_is_listed_once_and_counted(tmp_path: Path) -> None:
     judgement = judged(tmp_path, [*BEHIND[:-1], *[step("a", "other", LEADS, ask("ab", 2, 1, 1, "PreVote"))] * 3])
-    (difference,) = judgement.differences
+    (difference,) = judgement.deviations
     assert (difference.first.rule, difference.count) == ("RequestPreVote", 3)
 
 
@@ -304,8 +304,8 @@ def test_an_unknown_rule_is_not_allowed(tmp_path: Path, capsys: pytest.CaptureFi
 def test_a_change_while_one_is_in_flight(tmp_path: Path) -> None:
     steps = [step("a", "propose", state(1, "a", "leader", 1, 3), log=log(2, OTHER_CHANGE))]
     judgement = judged(tmp_path, [header(learners=["d"]), *MEMBERSHIP[:-5], *steps], strict=True)
-    assert judgement.rejection is not None
-    assert judgement.rejection.rule == "ChangeConfiguration", str(judgement)
+    assert judgement.violation is not None
+    assert judgement.violation.rule == "ChangeConfiguration", str(judgement)
 
 
 @pytest.mark.parametrize("who", ["b", "d"])
@@ -315,7 +315,7 @@ def test_in_joint_consensus_both_majorities_are_needed(who: str, tmp_path: Path)
     steps = [one for one in JOINT_CONSENSUS[:place] if one["server"] == who or who == "b" or one["server"] != "b"]
     steps = JOINT_CONSENSUS[:place] if who == "d" else steps
     last = gets(success(who + "a", 1, 3), state(1, "a", "leader", 3, 3))
-    assert judged(tmp_path, [header(), *steps, last]).verdict == ("accept" if who == "b" else "differs")
+    assert judged(tmp_path, [header(), *steps, last]).verdict == ("accept" if who == "b" else "deviates")
     assert LEAVE["configuration"] != {"voters": ABC}
 
 
@@ -323,8 +323,8 @@ def test_data_is_the_same_wherever_an_entry_appears(tmp_path: Path) -> None:
     for place, path in ((-3, "log.entries.0.data"), (6, "sends.0.entries.0.data"), (6, "sends.1.entries.0.data")):
         records = with_change(file_of("commitment"), place, path, "other")
         judgement = judged(tmp_path, records)
-        assert judgement.rejection is not None, path
-        assert judgement.rejection.rule == "Log Matching"
+        assert judgement.violation is not None, path
+        assert judgement.violation.rule == "Log Matching"
 
 
 AGAIN = [*COMMITMENT, COMMITMENT[-3]]
@@ -349,8 +349,8 @@ def test_networks(steps: list[Record], accepting: set[str], network: str, tmp_pa
     for options, more in (({"network": network}, {}), ({}, {"network": network})):
         judgement = judged(tmp_path, [header(**more), *steps[:-1], again], **options)
         assert judgement.is_accepted == (network in accepting), str(judgement)
-        if judgement.rejection:
-            assert judgement.rejection.rule == "Network"
+        if judgement.violation:
+            assert judgement.violation.rule == "Network"
 
 
 def test_the_example_of_the_document_is_accepted(tmp_path: Path) -> None:
@@ -395,13 +395,13 @@ def test_traces_of_mutants_are_not_accepted(mutant: str, rule: str, tmp_path: Pa
     codes = (main([*WALK, "--seed", str(seed), "--mutant", mutant, "--trace", str(file)]) for seed in range(1, 21))
     assert 1 in codes  # the first walk that shows the bug
     judgement = judge_trace(file, strict=True)
-    assert judgement.rejection is not None, str(judgement)
-    assert judgement.rejection.rule == rule, str(judgement)
-    assert judge_trace(file).verdict in ("reject", "differs")
+    assert judgement.violation is not None, str(judgement)
+    assert judgement.violation.rule == rule, str(judgement)
+    assert judge_trace(file).verdict in ("reject", "deviates")
 
 
 @pytest.mark.parametrize("configuration_from", ["applied", "appended"])
-@pytest.mark.parametrize(("commit", "answer"), [(2, "accept"), (1, "differs")])
+@pytest.mark.parametrize(("commit", "answer"), [(2, "accept"), (1, "deviates")])
 def test_a_step_may_commit_a_change_and_append_the_next(
     configuration_from: str, commit: int, answer: str, tmp_path: Path
 ) -> None:

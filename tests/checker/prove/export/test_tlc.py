@@ -79,7 +79,7 @@ class Search:
         for action in RAFT.actions:
             for values in product(*(self.evaluator.universe.domain(p.sort) for p in action.parameters)):
                 arguments = {p.name: value for p, value in zip(action.parameters, values, strict=True)}
-                if self.evaluator.refusal(action, state, arguments) is None:
+                if self.evaluator.false_guard(action, state, arguments) is None:
                     found.append(self.evaluator.after(action, state, arguments))
                     self.happened.add(action.name)
         return found

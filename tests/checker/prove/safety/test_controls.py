@@ -69,7 +69,7 @@ def test_a_harmful_mutant_has_a_counterexample_to_induction(mutant: Mutant) -> N
     assert f"In it {mutant.action}(" in counterexample_text(found)
     evaluator = Evaluator(mutant.specification, found.universe)
     assert evaluator.broken(mutant.specification.invariants, found.before) == []
-    assert evaluator.refusal(found.action, found.before, found.arguments) is None
+    assert evaluator.false_guard(found.action, found.before, found.arguments) is None
     assert evaluator.after(found.action, found.before, found.arguments) == found.after
 
 

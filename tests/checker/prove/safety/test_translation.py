@@ -111,7 +111,7 @@ def test_actions_lead_to_the_same_states(seed: int) -> None:
             expected = EVALUATOR.value(proposition.formula, run.before, run.state)
             assert FINITE.value(proposition.formula, Scope(known(run.before), after)) is expected, proposition.name
         spoilt = changed(run.before, random)
-        may_happen = EVALUATOR.refusal(action, spoilt, step.arguments) is None
+        may_happen = EVALUATOR.false_guard(action, spoilt, step.arguments) is None
         assert FINITE.guard(action, scope_of(step, run.before)) is True
         assert FINITE.guard(action, scope_of(step, spoilt)) is may_happen
         seen.add(step.action)

@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from raftproof.conformance.trace.etcd.events import FOLLOWER, NO_VOTE, EtcdEvent, SingleChange
 from raftproof.conformance.trace.etcd.node import Alternative, EtcdServer, StartPhase, apply_to_each
 from raftproof.conformance.trace.properties import violation
-from raftproof.oracle.actions import Refused
+from raftproof.oracle.actions import StepViolation
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.server import AppliedConfiguration, Server
 from raftproof.oracle.steps import TraceConfiguration
@@ -33,7 +33,7 @@ def leads_to(changes: tuple[SingleChange, ...], one: TraceConfiguration, other: 
 
 
 class Configurations:
-    """The configurations that the servers of a cluster have shown. Methods raise Refused if one contradicts them."""
+    """The configurations that the servers have shown. Methods raise StepViolation if one contradicts them."""
 
     def __init__(self) -> None:
         self._first_members: list[str] = []
@@ -90,10 +90,10 @@ class Configurations:
         return [one._replace(server=replace(one.server, configuration=members, configurations=past)) for one in found]
 
     def _require_first(self, members: TraceConfiguration) -> None:
-        """Raise Refused if other servers began with other members."""
+        """Raise StepViolation if other servers began with other members."""
         known = self._in_force.setdefault(0, members)
         if known != members:
-            raise Refused("Bootstrap", f"its initial members are {members}, but others began with {known}")
+            raise StepViolation("Bootstrap", f"its initial members are {members}, but others began with {known}")
 
     def _bootstrap_member(self, event: EtcdEvent, node: EtcdServer) -> Alternative:
         """Bootstrap a server with a log that adds its initial members: one committed entry for each, in term 1."""
@@ -103,13 +103,17 @@ class Configurations:
         if position == len(self._first_members):
             self._first_members.append(added)
         if self._first_members[position] != added:
-            raise Refused("Bootstrap", f"member {position + 1} is {added}, but was {self._first_members[position]}")
+            raise StepViolation(
+                "Bootstrap", f"member {position + 1} is {added}, but was {self._first_members[position]}"
+            )
         node.bootstrapped = (*node.bootstrapped, added)
         members = TraceConfiguration(frozenset(node.bootstrapped))
         if position + 1 == count:
             node.phase = StartPhase.RUNNING
             if len(self._first_members) != count:
-                raise Refused("Bootstrap", f"there are {count} initial members, but others have {self._first_members}")
+                raise StepViolation(
+                    "Bootstrap", f"there are {count} initial members, but others have {self._first_members}"
+                )
             self._require_first(members)
             self._in_force[count] = members
 
@@ -130,20 +134,22 @@ class Configurations:
         index = server.log.last_change(server.commit_index)
         members = self._in_force.get(index, TraceConfiguration())
         if members.voters != voters:
-            raise Refused("Apply", f"the members at {index} were {members}, not {sorted(voters)}")
+            raise StepViolation("Apply", f"the members at {index} were {members}, not {sorted(voters)}")
         past = (*server.configurations, AppliedConfiguration(index, members))
         return replace(server, configuration=members, applied=index, configurations=past)
 
 
 def bootstrapped_member(event: EtcdEvent, node: EtcdServer) -> str:
-    """Return the member that an event of the bootstrap adds. Raises Refused if the event does anything else."""
+    """Return the member that an event of the bootstrap adds. Raises StepViolation if the event does anything else."""
     old = frozenset(node.bootstrapped)
     new = frozenset(event.prop.cc.newconf)
     state = event.state
     is_untouched = state.term == 1 and state.vote == NO_VOTE and state.commit == event.log and event.role == FOLLOWER
     adds_one = event.members == TraceConfiguration(old) and old < new and len(new - old) == 1
     if not (is_untouched and adds_one and len(node.bootstrapped) < event.log):
-        raise Refused("Bootstrap", f"{sorted(new)} follow {list(node.bootstrapped)} in a log of {event.log} entries")
+        raise StepViolation(
+            "Bootstrap", f"{sorted(new)} follow {list(node.bootstrapped)} in a log of {event.log} entries"
+        )
     (added,) = new - old
     return added
 
@@ -154,6 +160,6 @@ def apply_next_change(node: EtcdServer, choice: tuple[Alternative, TraceConfigur
     sequence = node.sequence(alternative)
     index = sequence.next_change()
     if not index:
-        raise Refused("Apply", f"no change in its log leads to {members}")
+        raise StepViolation("Apply", f"no change in its log leads to {members}")
     sequence.apply_change(index, members)
     return alternative._replace(server=sequence.now)

@@ -4,7 +4,7 @@ from typing import NamedTuple
 
 from raftproof.conformance.trace.etcd.events import NO_VOTE, EtcdMessage
 from raftproof.conformance.trace.etcd.node import PendingMessage
-from raftproof.oracle.actions import Append, Fact, Refused
+from raftproof.oracle.actions import Append, Fact, StepViolation
 from raftproof.oracle.sequence import ActionSequence
 
 
@@ -17,7 +17,9 @@ def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | Non
         case "MsgVote":
             sequence.take("RequestVote")
             if Fact("request_vote", (sequence.n, term, index, message.log_term)) not in sequence.sent_facts:
-                raise Refused("RequestVote", f"the sender's log ends at {log.last} in term {log.term_at(log.last)}")
+                raise StepViolation(
+                    "RequestVote", f"the sender's log ends at {log.last} in term {log.term_at(log.last)}"
+                )
             return None
         case "MsgHeartbeat":
             return sequence.send_heartbeat(message.to, term, message.commit)
@@ -25,7 +27,7 @@ def send_request(sequence: ActionSequence, message: EtcdMessage) -> Append | Non
             return sequence.send_snapshot(term, message.entries)
     entries = log.part(index, index + message.entries)
     if len(entries) != message.entries:
-        raise Refused("AppendEntries", f"{message.entries} entries after {index} are not in the log {log}")
+        raise StepViolation("AppendEntries", f"{message.entries} entries after {index} are not in the log {log}")
     return sequence.send(Append(term, sequence.n, message.log_term, entries, message.commit))
 
 
@@ -33,11 +35,11 @@ def respond(sequence: ActionSequence, message: EtcdMessage, pending: PendingMess
     """Send a response; return the received message if it is still pending then."""
     if message.type == "MsgVoteResp" and message.to == sequence.n:
         if message.reject or sequence.now.voted_for != sequence.n or not sequence.now.candidate:
-            raise Refused("Timeout", "it votes for itself but is not a candidate with that vote")
+            raise StepViolation("Timeout", "it votes for itself but is not a candidate with that vote")
         return pending
     if pending is None or pending.message.source != message.to or pending.message.type not in ANSWERED_BY[message.type]:
         received = pending.message if pending else "nothing"
-        raise Refused("Network", f"it responds to {message.to}, but has received {received}")
+        raise StepViolation("Network", f"it responds to {message.to}, but has received {received}")
     match message.type:
         case "MsgVoteResp" if not message.reject:
             pending.vote(sequence)
@@ -56,7 +58,7 @@ def acknowledge(sequence: ActionSequence, message: EtcdMessage, pending: Pending
     index = message.index
     if message.reject:
         if index != append.entries.start:
-            raise Refused("RefuseAppendEntries", f"it rejects index {index}, not {append.entries.start}")
+            raise StepViolation("RefuseAppendEntries", f"it rejects index {index}, not {append.entries.start}")
         sequence.take("RefuseAppendEntries", append=append, i=sequence.now.log.last)
     elif index == append.entries.last and not append.entries.start < index <= sequence.now.commit_index:
         sequence.handle(append)
@@ -92,7 +94,7 @@ MESSAGE_TYPES = {
 
 
 def require_fields(message: EtcdMessage, commit: int) -> None:
-    """Raise Refused if an unused field has a value. An acknowledgement may have the sender's commit index.
+    """Raise StepViolation if an unused field has a value. An acknowledgement may have the sender's commit index.
 
     A rejection may tell the leader where to continue.
     """
@@ -104,4 +106,4 @@ def require_fields(message: EtcdMessage, commit: int) -> None:
     for name in ("entries", "log_term", "index", "commit", "vote", "reject", "hint"):
         value = getattr(message, name)
         if value not in (0, NO_VOTE) and name not in used:
-            raise Refused(action, f"unexpected {name} {value} in a {message.type}")
+            raise StepViolation(action, f"unexpected {name} {value} in a {message.type}")

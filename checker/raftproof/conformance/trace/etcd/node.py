@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from raftproof.conformance.errors import InconclusiveError
 from raftproof.conformance.trace.etcd.events import BECOME_FOLLOWER, PRE_CANDIDATE, EtcdEvent, EtcdMessage, SingleChange
-from raftproof.oracle.actions import Actions, Append, Refused
+from raftproof.oracle.actions import Actions, Append, StepViolation
 from raftproof.oracle.log import Log
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import Server
@@ -38,7 +38,7 @@ class PendingMessage(NamedTuple):
     append: Append | None
 
     def handle(self, sequence: ActionSequence) -> bool:
-        """Handle a message of the current term; return whether it can change anything. Raises Refused."""
+        """Handle a message of the current term; return whether it can change anything. Raises StepViolation."""
         if self.message.type == "MsgVote":
             self.vote(sequence)
         elif self.append is None or sequence.now.leader:
@@ -192,7 +192,7 @@ class EtcdServer(msgspec.Struct):
     def matching(self, event: EtcdEvent, *, with_configuration: bool = True) -> list[Alternative]:
         """Return the alternatives that match an event, after handling pending messages.
 
-        Raises Refused if there are none, with the reason of the closest one.
+        Raises StepViolation if there are none, with the reason of the closest one.
         """
         found: list[Alternative] = []
         for alternative in self.alternatives:
@@ -207,7 +207,7 @@ class EtcdServer(msgspec.Struct):
         right = [one for one in found if event.difference(one.server) is None] if with_configuration else found
         if not right:
             known = found[0].server.configuration
-            raise Refused("Apply", f"the configuration is {known}, but {event.members} is reported")
+            raise StepViolation("Apply", f"the configuration is {known}, but {event.members} is reported")
         return right
 
     def handling_stages(self, alternative: Alternative, *, may_follow: bool = False) -> Iterator[Alternative]:
@@ -221,7 +221,7 @@ class EtcdServer(msgspec.Struct):
             return
         sequence = self.sequence(alternative)
         message, append = alternative.pending
-        with suppress(Refused):
+        with suppress(StepViolation):
             if may_follow and message.term > sequence.now.current_term:
                 sequence.take("UpdateTerm", t=message.term)
                 yield alternative._replace(server=sequence.now)
@@ -243,7 +243,7 @@ class EtcdServer(msgspec.Struct):
         take: Callable[[ActionSequence], None] = lambda sequence: None,
         possible: Iterable[Alternative] | None = None,
     ) -> list[Alternative]:
-        """Return the alternatives that match an event after some actions. Raises Refused if there are none."""
+        """Return the alternatives that match an event after some actions. Raises StepViolation if there are none."""
 
         def step(alternative: Alternative) -> Alternative:
             sequence = self.sequence(alternative)
@@ -252,7 +252,7 @@ class EtcdServer(msgspec.Struct):
 
         return apply_to_each(self.alternatives if possible is None else possible, step)
 
-    def _mismatch(self, event: EtcdEvent) -> Refused:
+    def _mismatch(self, event: EtcdEvent) -> StepViolation:
         """Return why no alternative matches: the impossible action, or the difference."""
         first = self.alternatives[0]
         sequence = self.sequence(self.alternatives[0])
@@ -265,10 +265,10 @@ class EtcdServer(msgspec.Struct):
                 if first.pending.append is not None:
                     sequence.follow_leader(first.pending.append)
                 first.pending.handle(sequence)
-        except Refused as refusal:
+        except StepViolation as refusal:
             name, known, shown = difference
             reason = f"{refusal.reason}; the {name} is {known}, but {shown} is reported"
-            return Refused(refusal.action, reason)
+            return StepViolation(refusal.action, reason)
         return sequence.mismatch(*(event.difference(sequence.now) or difference))
 
 
@@ -302,7 +302,7 @@ def without_repetitions(found: list[Alternative]) -> list[Alternative]:
 
 
 def require_match(sequence: ActionSequence, event: EtcdEvent, alternative: Alternative) -> Alternative:
-    """Return the alternative after the actions. Raises Refused unless it matches the event."""
+    """Return the alternative after the actions. Raises StepViolation unless it matches the event."""
     difference = event.difference(sequence.now)
     if difference is not None:
         raise sequence.mismatch(*difference)
@@ -310,13 +310,13 @@ def require_match(sequence: ActionSequence, event: EtcdEvent, alternative: Alter
 
 
 def apply_to_each(possible: Iterable[T], step: Callable[[T], Alternative]) -> list[Alternative]:
-    """Return the results of a step for all alternatives that allow it. Raises the last Refused if none does."""
+    """Return the results of a step for all alternatives that allow it. Raises the last StepViolation if none does."""
     found: list[Alternative] = []
-    refusal = Refused("no action", "no alternative is left")
+    refusal = StepViolation("no action", "no alternative is left")
     for one in possible:
         try:
             found.append(step(one))
-        except Refused as error:
+        except StepViolation as error:
             refusal = error
     if not found:
         raise refusal

@@ -4,8 +4,8 @@ These traces omit some state, which is inferred: the terms of entries from the l
 messages from the sender's log, the durable state from the restart after a crash. While several states are possible, all
 are kept until an event excludes them: see `raftproof.conformance.trace.etcd.node`.
 
-Each kind of event has a handler, which returns the alternatives of the server after the event, or raises Refused if
-none is left. Unlike our own format, an event does not show the whole state, so the judgement cannot continue from it:
+Each kind of event has a handler, which returns the alternatives of the server after the event, or raises StepViolation
+if none is left. Unlike our own format, an event does not show the whole state, so validation cannot continue from it:
 the first difference from the specification is a rejection.
 """
 
@@ -42,10 +42,10 @@ from raftproof.conformance.trace.etcd.node import (
 )
 from raftproof.conformance.trace.network import NETWORKS
 from raftproof.conformance.trace.properties import SafetyProperties
-from raftproof.judgement import Difference, Rejection
+from raftproof.judgement import Deviation, Violation
 from raftproof.lines import Lines
 from raftproof.model import Network
-from raftproof.oracle.actions import Actions, Append, Refused
+from raftproof.oracle.actions import Actions, Append, StepViolation
 from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, Server
@@ -98,24 +98,24 @@ class EtcdTraceValidator:
         self._has_first_election = False
         self._kinds: Counter[str] = Counter()
         self.checked = 0
-        self.differences: dict[str, Difference] = {}  # always empty: a difference is a rejection
+        self.differences: dict[str, Deviation] = {}  # always empty: a difference is a rejection
 
     def log_of(self, server: str) -> Log:
         """Return the log of a server; the first one, if the trace allows several."""
         alternatives = self._nodes[server].alternatives if server in self._nodes else []
         return alternatives[0].server.log if alternatives else Log()
 
-    def line(self, lines: Lines, text: str) -> Rejection | None:
+    def line(self, lines: Lines, text: str) -> Violation | None:
         """Judge the event in a line. Raises FormatError if it is invalid, InconclusiveError if it cannot be judged."""
         event = read_event(lines, text, HANDLERS)
         node = self._nodes.get(event.nid)
         before = node.alternatives[0].server if node else None
         try:
             self._judge(event, node)
-        except Refused as refusal:
+        except StepViolation as refusal:
             where = f"event {self.checked + 1:,} (line {lines.number:,})"
             known = before.described() if before else {}
-            return Rejection(where, str(event), refusal.action, refusal.reason, known, event.described())
+            return Violation(where, str(event), refusal.action, refusal.reason, known, event.described())
         self.checked += 1
         self._kinds[event.name] += 1
         return None
@@ -132,9 +132,9 @@ class EtcdTraceValidator:
         if node is None and not self._nodes:
             raise InconclusiveError(f"server {event.nid} has no {INIT_STATE}: the beginning of the trace is missing")
         if node is None:
-            raise Refused("Restart", f"the first event of a server must be {INIT_STATE}")
+            raise StepViolation("Restart", f"the first event of a server must be {INIT_STATE}")
         if node.phase in EVENTS_WHILE_STARTING and event.name not in EVENTS_WHILE_STARTING[node.phase]:
-            raise Refused(
+            raise StepViolation(
                 "Restart", f"after its start, {' or '.join(EVENTS_WHILE_STARTING[node.phase])} must come first"
             )
         self._note_role(event, node)
@@ -157,9 +157,9 @@ class EtcdTraceValidator:
         node.is_pre_candidate = event.role == PRE_CANDIDATE
         is_voter = any(one.server.configuration.is_voter(node.name) for one in node.alternatives)
         if node.is_pre_candidate and not was_pre_candidate and not is_voter:
-            raise Refused("RequestPreVote", "it is a pre-candidate but not a voter")
+            raise StepViolation("RequestPreVote", "it is a pre-candidate but not a voter")
         if was_pre_candidate and event.role == FOLLOWER and event.name != BECOME_FOLLOWER:
-            raise Refused("StepAside", f"a pre-candidate became a follower without {BECOME_FOLLOWER}")
+            raise StepViolation("StepAside", f"a pre-candidate became a follower without {BECOME_FOLLOWER}")
 
     # Start and restart
 
@@ -167,9 +167,9 @@ class EtcdTraceValidator:
         """Start a server. The event only shows the last index on its disk."""
         self._actions.add_server(event.nid)
         if event.state.term or event.state.vote != NO_VOTE or event.role != FOLLOWER or any(event.conf):
-            raise Refused("Restart", "it has a state before it has read its disk")
+            raise StepViolation("Restart", "it has a state before it has read its disk")
         if event.state.commit > event.log:
-            raise Refused("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
+            raise StepViolation("Restart", f"entry {event.state.commit} is committed, but the log ends at {event.log}")
         if node is None:
             if event.log or event.state.commit:
                 raise InconclusiveError(f"server {event.nid} starts with a log of {event.log} entries of unknown terms")
@@ -181,7 +181,7 @@ class EtcdTraceValidator:
         if not on_disk:
             ends = sorted({one.server.log.last for version in node.versions for one in version.alternatives})
             known = ", ".join(map(str, ends[:5])) + (", ..." if len(ends) > 5 else "")
-            raise Refused("Restart", f"its log ends at {event.log}; the log on its disk may end at {known}")
+            raise StepViolation("Restart", f"its log ends at {event.log}; the log on its disk may end at {known}")
         node.alternatives = on_disk
         self._properties.lose_unsynced(node.name)
         has_run = any(one.server != Server() for one in on_disk)
@@ -203,7 +203,9 @@ class EtcdTraceValidator:
             sequence.restart(event.state.commit, start.index, start.members)
             now = require_match(sequence, event, alternative)
             if node.restored not in (None, start.members.voters):
-                raise Refused("Restart", f"it restarts with configuration {event.conf}, which was never in force there")
+                raise StepViolation(
+                    "Restart", f"it restarts with configuration {event.conf}, which was never in force there"
+                )
             return now
 
         possible = ((one, past) for one in node.alternatives for past in dict.fromkeys(one.server.configurations))
@@ -236,7 +238,7 @@ class EtcdTraceValidator:
 
         try:
             return node.matching(event)
-        except Refused:
+        except StepViolation:
             return node.after(event, follow)
 
     # Elections
@@ -270,7 +272,7 @@ class EtcdTraceValidator:
         found = node.matching(event)
         changes = event.prop.cc.changes
         if not all(alternative.server.leader for alternative in found):
-            raise Refused("ChangeConfiguration" if changes else "ClientRequest", 'the condition "it leads" is false')
+            raise StepViolation("ChangeConfiguration" if changes else "ClientRequest", 'the guard "it leads" is false')
         if changes:
             node.changes = (*node.changes, changes)
         else:
@@ -288,7 +290,9 @@ class EtcdTraceValidator:
             for entry in entries:
                 sequence.append_entry(entry)
             if message.index > sequence.now.log.last:
-                raise Refused("AppendEntries", f"it acknowledges {message.index}, but its log is {sequence.now.log}")
+                raise StepViolation(
+                    "AppendEntries", f"it acknowledges {message.index}, but its log is {sequence.now.log}"
+                )
             return require_match(sequence, event, alternative)
 
         possible = (
@@ -309,7 +313,7 @@ class EtcdTraceValidator:
             changes.append(LogEntry(term, ()))  # the end of joint consensus is not recorded
         proposed = node.proposed + len(changes)
         if grown != proposed:
-            raise Refused("ClientRequest", f"the log grows by {grown}, but {proposed} entries were proposed")
+            raise StepViolation("ClientRequest", f"the log grows by {grown}, but {proposed} entries were proposed")
         places = list(combinations(range(grown), len(changes)))
         if len(places) > MAX_ORDERS:
             raise InconclusiveError(f"{len(changes)} membership changes among {grown} entries at once")
@@ -334,7 +338,7 @@ class EtcdTraceValidator:
         assert message is not None
         found = node.matching(event)
         if message.to != node.name:
-            raise Refused("Network", f"the message is for {message.to}")
+            raise StepViolation("Network", f"the message is for {message.to}")
         sent: SentContents = self._network.receive((message.source, message.to), message)
         if message.type in NEEDS_DISK:
             self._mark_sender_durable(message, sent)
@@ -354,7 +358,9 @@ class EtcdTraceValidator:
         sender = self._nodes[message.source]
         remembering = [one for one in sender.alternatives if not all(map(one.has_lost, sent.numbers))]
         if not remembering:
-            raise Refused("Restart", f"{message.source} has crashed and lost the state that this message confirms")
+            raise StepViolation(
+                "Restart", f"{message.source} has crashed and lost the state that this message confirms"
+            )
         if len(remembering) < len(sender.alternatives):
             sender.keep_only(remembering)
         survived = (number for one in remembering for number in sent.numbers if not one.has_lost(number))
@@ -365,19 +371,19 @@ class EtcdTraceValidator:
         message = event.msg
         assert message is not None
         if message.source != node.name:
-            raise Refused("Network", f"the message is from {message.source}")
+            raise StepViolation("Network", f"the message is from {message.source}")
         if message.to == node.name and message.type not in NEEDS_DISK:
-            raise Refused("Network", "the message is for its sender")
+            raise StepViolation("Network", "the message is for its sender")
         require_fields(message, event.state.commit)
         if message.to != node.name or message.type != "MsgAppResp":
             found, append = self._send_alternatives(event, node, message)
         elif message.reject:
-            raise Refused("AppendEntries", "it rejects its own entries")
+            raise StepViolation("AppendEntries", "it rejects its own entries")
         else:
             found = self._append(event, node)
             append = None
         if message.term != event.state.term:
-            raise Refused("UpdateTerm", f"it sends a message of term {message.term} in term {event.state.term}")
+            raise StepViolation("UpdateTerm", f"it sends a message of term {message.term} in term {event.state.term}")
         self._record_sent(node, message, append)
         return found
 
@@ -392,7 +398,7 @@ class EtcdTraceValidator:
             own_match = dict(alternative.server.match_index).get(node.name, 0)
             if match_reported is not None and match_reported > own_match:  # a lower one only permits less
                 reason = f"its own match index is {own_match}, but {match_reported} is reported"
-                raise Refused("HandleAcknowledgement", reason)
+                raise StepViolation("HandleAcknowledgement", reason)
             sequence = node.sequence(alternative)
             if message.type == "MsgVoteResp":  # sent before the vote is recorded
                 require_match(sequence, event, alternative)
@@ -413,7 +419,7 @@ class EtcdTraceValidator:
             term = event.state.term
             possible = [one for one in node.all_stages() if one.pending and one.server.current_term == term]
             if not possible:
-                raise Refused("Network", "it responds, but has received no request")
+                raise StepViolation("Network", "it responds, but has received no request")
         found = apply_to_each(possible, after)
         if len(sent) > 1:
             raise InconclusiveError("the trace does not show which entries are sent")
