@@ -43,7 +43,7 @@ COLUMNS = ["model", "mode", "workers", "states", "transitions", "seconds", "stat
 
 @dataclass(frozen=True)
 class Way:
-    """A way to explore. Without symmetry, all engines but covering visit the same states.
+    """A way to explore. Without symmetry, all engines but subsumption visit the same states.
 
     With `max_states`, the exploration is cut off there, for the sake of its transitions a second. (Its states a second
     mean little: many of its states were found, but not looked at.)
@@ -56,11 +56,11 @@ class Way:
 
 
 REFERENCE = Way("reference")
-COVERING = Way("covering", symmetry=True)
+SUBSUMPTION = Way("subsumption", symmetry=True)
 CUT_OFF = Way("reference", max_states=500_000)
-ONE = Way("exact", workers=1)
-TWO = Way("exact", workers=2)
-ALL = (REFERENCE, ONE, TWO, COVERING)
+ONE = Way("bfs", workers=1)
+TWO = Way("bfs", workers=2)
+ALL = (REFERENCE, ONE, TWO, SUBSUMPTION)
 
 
 @dataclass(frozen=True)
@@ -83,10 +83,14 @@ MODELS = [
     core("3 servers, 1 term, 1 entry", Bounds(servers=3, terms=1, entries=1)),
     core("2 servers, 3 terms, 1 entry", Bounds(servers=2, terms=3, entries=1)),
     core("3 servers, 2 terms", Bounds(servers=3, terms=2, entries=0), is_long=True),
-    core("3 servers, 2 terms, 1 crash", Bounds(servers=3, terms=2, entries=0, crashes=1), (ONE, TWO, COVERING), True),
-    core("3 servers, 2 terms, 1 entry", Bounds(servers=3, terms=2, entries=1), (COVERING,)),
-    core("3 servers, 2 terms, 2 entries, 1 crash", Bounds(servers=3, terms=2, entries=2, crashes=1), (COVERING,), True),
-    core("5 servers, 1 term, 1 entry", Bounds(servers=5, terms=1, entries=1), (COVERING,)),
+    core(
+        "3 servers, 2 terms, 1 crash", Bounds(servers=3, terms=2, entries=0, crashes=1), (ONE, TWO, SUBSUMPTION), True
+    ),
+    core("3 servers, 2 terms, 1 entry", Bounds(servers=3, terms=2, entries=1), (SUBSUMPTION,)),
+    core(
+        "3 servers, 2 terms, 2 entries, 1 crash", Bounds(servers=3, terms=2, entries=2, crashes=1), (SUBSUMPTION,), True
+    ),
+    core("5 servers, 1 term, 1 entry", Bounds(servers=5, terms=1, entries=1), (SUBSUMPTION,)),
     Model("MonoRaft: 3 servers, 2 terms, log of 2", lambda: (monoraft(3, 2, 2), []), (REFERENCE, ONE, TWO), True),
     Model(
         "MonoRaft: 3 servers, 2 terms, log of 2, restarts",
@@ -132,7 +136,7 @@ def measure(number: int, way: Way) -> Figures:
 def rows(quick: bool) -> Iterator[list[str]]:
     """Measure everything; yield the rows of the table."""
     measure(0, ONE)  # compiles
-    measure(0, COVERING)
+    measure(0, SUBSUMPTION)
     for number, model in enumerate(MODELS):
         reference: Figures | None = None
         for way in () if quick and model.is_long else model.ways:
@@ -151,7 +155,7 @@ def cells(figures: Figures, reference: Figures | None, way: Way) -> list[str]:
     ratio = ""
     if reference:
         rates = transitions / seconds / (reference.transitions / reference.seconds)
-        ratio = f"{reference.seconds / seconds if way.mode == 'covering' else rates:.1f}"
+        ratio = f"{reference.seconds / seconds if way.mode == 'subsumption' else rates:.1f}"
     return [
         f"{states:,}",
         f"{transitions:,}",

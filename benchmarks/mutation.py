@@ -35,7 +35,7 @@ from raftproof import Result, check
 from raftproof.budget import available_cores
 from raftproof.prove.code import theorems
 from raftproof.raft import Bounds, raft_system
-from raftproof.raft.partitions import RaftCheck
+from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.process import RaftProcess
 from raftproof.raft.rules import code_of
 from raftproof.raft.suite import SUITE, Exploration
@@ -116,9 +116,9 @@ def equal_tokens(one: list[str], other: list[str]) -> int:
 
 
 def check_part(part: Exploration, without: Collection[str] = ()) -> Result:
-    """Explore as the suite does, but without witnesses: "vacuous" would not count as found."""
+    """Explore as the suite does, but without reachability properties: "vacuous" would not count as found."""
     names = tuple(name for name in part.properties if name not in without)
-    problem = RaftCheck(part.bounds, None, names, "merging", True, code_of(None))
+    problem = RaftCheck(part.bounds, None, names, "abstraction", True, code_of(None))
     return problem.check((), workers=1, trace_arcs=None)
 
 

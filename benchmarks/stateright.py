@@ -1,4 +1,4 @@
-"""Exact mode against the examples of Stateright's published crate: python -m benchmarks.stateright.
+"""BFS mode against the examples of Stateright's published crate: python -m benchmarks.stateright.
 
 Both explore the same states on all cores, by turns. Times are those of whole processes, after compilation. Ours
 include the start of Python and numba. Stateright looks once a second whether it is done, which rounds its times up.
@@ -28,7 +28,7 @@ MODELS = [
 PROGRAM = """
 from examples.{module} import *
 from raftproof import check
-result = check({system}, PROPERTIES, mode="exact", symmetry=False)
+result = check({system}, PROPERTIES, mode="bfs", symmetry=False)
 assert result.verdict == "holds"
 print(f"unique={{result.states}}")
 """
@@ -49,7 +49,7 @@ def main() -> None:
     subprocess.run(
         ["cargo", "install", "-q", f"stateright@{VERSION}", "--locked", "--root", FOLDER, *examples], check=True
     )
-    print("| model | states | Stateright | exact mode | times as fast |\n| --- | --: | --: | --: | --: |")
+    print("| model | states | Stateright | bfs mode | times as fast |\n| --- | --: | --: | --: | --: |")
     for name, command, module, system in MODELS:
         program, *arguments = command.split()
         ours = PROGRAM.format(module=module, system=system)

@@ -72,7 +72,7 @@ class Server:
 
 def abd(servers, clients, wrong=False):
     processes = [Server(servers, wrong)] * servers + clients
-    return System(processes, Network.UNORDERED, lossy=False, scenario=RecordCalls())
+    return System(processes, Network.UNORDERED, lossy=False, constraint=RecordCalls())
 
 
 TWO_WRITERS = [Client((n, "write", n + 1), (1 - n, "read"), eager=True) for n in range(2)]

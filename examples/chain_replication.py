@@ -56,7 +56,7 @@ class Server:
 
 def chain_replication(wrong=False):
     clients = [Client((HEAD, "write", value), (TAIL, "read")) for value in (1, 2)]
-    return System([Server(wrong)] * 3 + clients, Network.FIFO, lossy=False, scenario=RecordCalls())
+    return System([Server(wrong)] * 3 + clients, Network.FIFO, lossy=False, constraint=RecordCalls())
 
 
 def all_answered(states, ghost):

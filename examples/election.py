@@ -74,7 +74,7 @@ class Timing:
 
 
 def election(collisions):
-    return System([Server()] * SERVERS, Network.UNORDERED, lossy=False, scenario=Timing(collisions))
+    return System([Server()] * SERVERS, Network.UNORDERED, lossy=False, constraint=Timing(collisions))
 
 
 SYSTEM = election(3)

@@ -88,7 +88,7 @@ class User(Client):
 def paxos(clients=2, wrong=False):
     """Return the system. Each client writes at one server, then reads at the next."""
     users = [User((n % SERVERS, "write", n + 1), ((n + 1) % SERVERS, "read"), eager=True) for n in range(clients)]
-    return System([Server(wrong)] * SERVERS + users, Network.UNORDERED, lossy=False, scenario=RecordCalls())
+    return System([Server(wrong)] * SERVERS + users, Network.UNORDERED, lossy=False, constraint=RecordCalls())
 
 
 SYSTEM = paxos()

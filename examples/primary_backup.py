@@ -75,7 +75,7 @@ class Server:
 
 def primary_backup(wrong=False):
     clients = [Client((0, "write", 1), (0, "read")), Client((1, "write", 2), (1, "read"), (0, "read"))]
-    return System([*[Server(wrong)] * 2, ViewService(), *clients], Network.UNORDERED, scenario=RecordCalls())
+    return System([*[Server(wrong)] * 2, ViewService(), *clients], Network.UNORDERED, constraint=RecordCalls())
 
 
 SYSTEM = primary_backup()

@@ -68,4 +68,4 @@ PROPERTIES = [
 ]
 
 if __name__ == "__main__":
-    print(describe(check(SYSTEM, PROPERTIES, mode="exact")))
+    print(describe(check(SYSTEM, PROPERTIES, mode="bfs")))

@@ -61,7 +61,7 @@ def used_memory() -> int:
 
 @dataclass(frozen=True)
 class Progress:
-    """A report on a running search. In covering mode, the figures restart with each `round`."""
+    """A report on a running search. In subsumption mode, the figures restart with each `round`."""
 
     states: int
     transitions: int

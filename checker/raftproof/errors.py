@@ -40,7 +40,7 @@ class FormatError(RaftproofError):
 
 
 class ModelError(RaftproofError):
-    """The model is invalid: its processes, scenario or properties break their contract."""
+    """The model is invalid: its processes, constraint or properties break their contract."""
 
 
 def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -> UsageError:
@@ -53,10 +53,10 @@ def unknown_name(kind: str, name: str, known: Iterable[str], advice: str = "") -
         advice: The text if no name is similar. By default, it lists all names; for a long list, say where it is.
 
     Examples:
-        >>> print(unknown_name("mode", "exakt", ["covering", "exact"]))
-        unknown mode 'exakt': did you mean 'exact'?
-        >>> print(unknown_name("mode", "quick", ["covering", "exact"]))
-        unknown mode 'quick': expected one of covering, exact
+        >>> print(unknown_name("mode", "bsf", ["subsumption", "bfs"]))
+        unknown mode 'bsf': did you mean 'bfs'?
+        >>> print(unknown_name("mode", "quick", ["subsumption", "bfs"]))
+        unknown mode 'quick': expected one of subsumption, bfs
     """
     by_lower_case = {each.lower(): each for each in known}
     wanted = str(name).lower()

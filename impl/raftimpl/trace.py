@@ -66,7 +66,7 @@ def step_record(
     }
 
 
-def known_of_torn_step(
+def known_at_crash_point(
     before: core.ServerState, after: core.ServerState, disk: core.DurableState, done: Sequence[core.Output]
 ) -> core.ServerState:
     """Return the observable state after a crash in the middle of a step.

@@ -25,7 +25,7 @@ EXAMPLES = {
 }
 """States, and steps of the counterexample with --wrong. The first three numbers of states are Stateright's too."""
 
-MODES = pytest.mark.parametrize("mode", ["exact", thorough("reference")])
+MODES = pytest.mark.parametrize("mode", ["bfs", thorough("reference")])
 
 
 @pytest.fixture

@@ -41,7 +41,7 @@ from raftproof.budget import default_memory
 from raftproof.engine.jit.cache import locked
 from raftproof.files import read_file
 
-for mode in ("covering", "exact", "reference"):
+for mode in ("subsumption", "bfs", "reference"):
     result = raftproof.check(two_phase_commit(2), PROPERTIES, mode=mode)
     print(raftproof.describe(result).split()[0])
 history = Path("tests/data/histories/stale-read.log")

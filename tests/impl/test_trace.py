@@ -27,7 +27,7 @@ from raftimpl.core.types import (
     Send,
     ServerState,
 )
-from raftimpl.trace import known_of_torn_step, message_record, start_record, step_record, text_of
+from raftimpl.trace import known_at_crash_point, message_record, start_record, step_record, text_of
 from raftproof.cli.main import main
 from raftproof.conformance import judge_trace
 from raftproof.oracle import steps
@@ -111,7 +111,7 @@ def test_a_text_like_that_of_other_bytes_is_not_taken_for_it() -> None:
     assert text_of(b"hex:ff") == "hex:" + b"hex:ff".hex()
 
 
-def test_a_torn_step_is_all_that_anybody_can_know_of_it() -> None:
+def test_a_step_with_a_crash_point_is_all_that_anybody_can_know_of_it() -> None:
     before = CLUSTER.start(1)
     taken = CLUSTER.step(before, Receive(0, RequestVote(1, 0, 0)))
     write, answer = taken.outputs[:2]
@@ -119,16 +119,16 @@ def test_a_torn_step_is_all_that_anybody_can_know_of_it() -> None:
     assert isinstance(answer, Send)
     on_disk = persisted(DurableState(), write)
     half = msgspec.structs.replace(on_disk, voted_for=None)
-    assert known_of_torn_step(before, taken.state, on_disk, (write,)) is taken.state
-    assert known_of_torn_step(before, taken.state, half, (write, answer)) is taken.state
-    assert known_of_torn_step(before, taken.state, half, (write,)) == ServerState(1, current_term=1)
+    assert known_at_crash_point(before, taken.state, on_disk, (write,)) is taken.state
+    assert known_at_crash_point(before, taken.state, half, (write, answer)) is taken.state
+    assert known_at_crash_point(before, taken.state, half, (write,)) == ServerState(1, current_term=1)
 
 
-def test_a_torn_step_of_the_same_term_leaves_the_role() -> None:
+def test_a_step_with_a_crash_point_of_the_same_term_leaves_the_role() -> None:
     disk = DurableState(1, 0, Log((Entry(1), Entry(1, b"v"))))
     before = leader()
     after = CLUSTER.step(leader(), ClientRequest(b"w")).state
-    known = known_of_torn_step(before, after, disk, ())
+    known = known_at_crash_point(before, after, disk, ())
     assert (known.role, known.log) == (Role.LEADER, disk.log)
 
 
@@ -145,7 +145,7 @@ def test_a_walk_is_written_as_a_trace(network: str, tmp_path: Path) -> None:
         "400",
         "--walks",
         "2",
-        "--torn-steps",
+        "--crash-points",
         "--forwarding",
     ]
     assert main([*arguments, "--network", network, "--trace", str(file)]) == 0
@@ -178,7 +178,7 @@ WALK = ["--walks", "1", "--steps", "2000", "--compactions", "300", "--transfers"
     "options",
     [
         thorough(["--seed", "1", "--servers", "5"]),
-        ["--seed", "12", "--servers", "3", "--torn-steps", "--forwarding"],
+        ["--seed", "12", "--servers", "3", "--crash-points", "--forwarding"],
         thorough(["--seed", "5", "--servers", "3", "--network", "fifo"]),
     ],
     ids=" ".join,

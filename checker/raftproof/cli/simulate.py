@@ -71,7 +71,7 @@ def simulate(
 
     Examples:
       raftproof simulate --servers 7 --seed 1 --steps 20000
-      raftproof simulate --torn-steps --forwarding --max-seconds 60
+      raftproof simulate --crash-points --forwarding --max-seconds 60
       raftproof simulate --servers 3 --changes 10 --spares 3 --learners --pre-vote
       raftproof simulate --mutant truncate-always --seed 1 --save found
       raftproof simulate examples/paxos.py:WRONG

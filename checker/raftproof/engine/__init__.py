@@ -3,10 +3,10 @@
 Read these first: `semantics` (the successors of a state), `reference` (the simplest search), `protocol` (the interface
 of all searches), and `checking` (`check`, which runs one).
 
-- Faster searches: `bfs`, `covering` and `merging`. They share `tables`, `symmetry` and `jit`.
+- Faster searches: `bfs`, `subsumption` and `abstraction`. They share `tables`, `symmetry` and `jit`.
 - Properties: `monitor` for safety, `liveness` for liveness and deadlock.
 - After a search: `counterexamples`, `shrinking`, `audit`, and `result`.
-- Other ways to explore: `simulation` (random walks), `partitions` (in several processes), `graph` (as a graph).
+- Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
 """
 
 from raftproof.budget import Progress

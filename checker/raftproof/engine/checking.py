@@ -26,7 +26,7 @@ from raftproof.errors import UsageError, unknown_name
 from raftproof.model import Kind, Network, Property, System, Value
 from raftproof.verdict import Verdict
 
-Mode = Literal["covering", "exact", "merging", "reference"]
+Mode = Literal["abstraction", "bfs", "reference", "subsumption"]
 MODES: tuple[Mode, ...] = get_args(Mode)
 
 NO_TRANSITION = (
@@ -37,28 +37,28 @@ NO_TRANSITION = (
 # Three of the engines need numpy. They are imported on first use, because a server or a judge must not load it.
 
 
-def _covering_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.engine.covering.search import CoveringSearch
+def _subsumption_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.subsumption.search import SubsumptionSearch
 
-    return CoveringSearch(system, properties, options)
+    return SubsumptionSearch(system, properties, options)
 
 
-def _exact_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+def _bfs(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
     from raftproof.engine.bfs.recovery import CompleteSearch
 
     return CompleteSearch(system, properties, options)
 
 
-def _merging_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
-    from raftproof.engine.merging.search import MergingSearch
+def _abstraction_search(system: System, properties: Sequence[Property], options: SearchOptions) -> Engine:
+    from raftproof.engine.abstraction.search import AbstractionSearch
 
-    return MergingSearch(system, properties, options)
+    return AbstractionSearch(system, properties, options)
 
 
 ENGINES: dict[Mode, Callable[[System, Sequence[Property], SearchOptions], Engine]] = {
-    "covering": _covering_search,
-    "exact": _exact_search,
-    "merging": _merging_search,
+    "subsumption": _subsumption_search,
+    "bfs": _bfs,
+    "abstraction": _abstraction_search,
     "reference": ReferenceSearch,
 }
 
@@ -84,19 +84,19 @@ def check(
     Args:
         system: The model.
         properties: The properties to check. Their names must differ.
-        mode: The engine. The default is "covering" where it applies, otherwise "exact"; for a single process
-            without messages, it is "exact" without tables.
-            "covering" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
-            "exact" visits every state, finds shortest counterexamples and decides all kinds of properties.
+        mode: The engine. The default is "subsumption" where it applies, otherwise "bfs"; for a single process
+            without messages, it is "bfs" without tables.
+            "subsumption" keeps only maximal networks, which is exact for safety on a DUPLICATING network.
+            "bfs" visits every state, finds shortest counterexamples and decides all kinds of properties.
             "reference" does the same in the simplest way, without compiled code and symmetry.
-            "merging" explores states with equal summaries as one (`System.summarize`), and reaches furthest.
-            If a merged state violates a property, "covering" decides; the result names the mode that decided.
+            "abstraction" explores states with equal keys as one (`System.abstraction_key`), and reaches furthest.
+            If an abstract state violates a property, "subsumption" decides; the result names the mode that decided.
         symmetry: Explore states that differ only in process names once, if the system has a `permute`.
         max_states: The limit of distinct states.
         max_depth: The limit of steps from the initial state.
         max_seconds: The time limit. Time before the kernels are compiled does not count.
         max_memory: The limit for the whole Python process, in bytes.
-        workers: Threads of the modes "covering" and "exact". The default is one per core.
+        workers: Threads of the modes "subsumption" and "bfs". The default is one per core.
         progress: Called a few times a second.
         bounds: A description of the model's own limits, which is copied to the result.
         fingerprints: Compute `Result.fingerprints`.
@@ -121,10 +121,10 @@ def check(
     """
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
-    properties = _with_witnesses(properties)
+    properties = _with_reachability(properties)
     options = SearchOptions(Limits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
     if mode is None and not fingerprints and may_be_one_machine(system, properties):
-        mode = "exact"
+        mode = "bfs"
         engine: Engine = DirectSearch(system, properties, options)
     else:
         mode = mode or _default_mode(system, properties)
@@ -134,8 +134,8 @@ def check(
     with without_garbage_collection():
         _run(engine)
         if engine.inconclusive_reason and not engine.limit:
-            # Merged states include unreachable ones, so a violation among them may be false; or a direct search has met
-            # a message. The default mode always decides.
+            # Abstract states include unreachable ones, so a violation among them may be false; or a direct search has
+            # met a message. The default mode always decides.
             mode = _default_mode(system, properties)
             spent = engine.budget
             spent.note(f"{engine.inconclusive_reason}: exploring again in {mode} mode")
@@ -152,18 +152,18 @@ def check(
     return result
 
 
-def _with_witnesses(given: Property | Sequence[Property]) -> tuple[Property, ...]:
-    """Return the properties, followed by the witnesses that they bring along. Raises UsageError."""
+def _with_reachability(given: Property | Sequence[Property]) -> tuple[Property, ...]:
+    """Return the properties, followed by the reachability properties that they bring along. Raises UsageError."""
     properties = (given,) if isinstance(given, Property) else tuple(given)
     require_distinct_names(properties)
-    witnesses = [checked.witness for checked in properties if checked.witness]
-    require_distinct_names([*properties, *witnesses])
-    return (*properties, *witnesses)
+    brought = [checked.reachability for checked in properties if checked.reachability]
+    require_distinct_names([*properties, *brought])
+    return (*properties, *brought)
 
 
 def _default_mode(system: System, properties: Sequence[Property]) -> Mode:
     needs_all_states = any(checked.kind.needs_all_states for checked in properties)
-    return "covering" if system.network is Network.DUPLICATING and not needs_all_states else "exact"
+    return "subsumption" if system.network is Network.DUPLICATING and not needs_all_states else "bfs"
 
 
 @contextmanager
@@ -264,7 +264,7 @@ def _result(engine: Engine, mode: Mode, bounds: dict[str, Any]) -> Result:
         depth=found.length if found and not engine.visited_all else engine.depth,
         local_states=engine.local_states,
         local_transitions=engine.local_transitions,
-        local_tuples=engine.local_tuples,
+        local_vectors=engine.local_vectors,
         seconds=engine.budget.seconds,
         peak_memory=peak_memory(),
         symmetry=engine.uses_symmetry,
@@ -295,10 +295,10 @@ def _has_transition(semantics: Semantics) -> bool:
 
 def _unused(engine: Engine, mode: Mode) -> tuple[Unused, ...]:
     usage = Usage(engine.semantics, engine.answers().inputs, engine.evaluated_steps)
-    return usage.unused(skips_deliveries=mode == "covering")
+    return usage.unused(skips_deliveries=mode == "subsumption")
 
 
 def _explored_steps(engine: Engine) -> list[tuple[int, Value, Value]]:
-    """Return the steps that the scenario has allowed, without the permutations that only verify the symmetry."""
+    """Return the steps that the constraint has allowed, without the permutations that only verify the symmetry."""
     evaluated = {(before, input) for _, before, input in engine.evaluated_steps}
     return [(pid, before, input) for pid, before, input in engine.answers().steps if (before, input) in evaluated]

@@ -61,7 +61,7 @@ def first_violation(
 def saturate(semantics: Semantics, events: list[Event]) -> list[Event]:
     """Append all events that only send something new, until none is left.
 
-    Covering mode takes such steps at once and does not record them, so its paths need this to be executable.
+    Subsumption mode takes such steps at once and does not record them, so its paths need this to be executable.
     """
     execution = Execution(semantics)
     if any(execution.take(event) is None for event in events):
@@ -79,7 +79,7 @@ def saturate(semantics: Semantics, events: list[Event]) -> list[Event]:
 def only_sends(before: GlobalState, successor: Successor) -> bool:
     """Return whether a step changes nothing but the network."""
     after = successor.state
-    return after is not None and after != before and after.combination == before.combination
+    return after is not None and after != before and after.vector == before.vector
 
 
 def counterexample(semantics: Semantics, name: str, events: Sequence[Event]) -> Counterexample:

@@ -1,4 +1,4 @@
-"""The search of a system that is one state machine: one process, no messages and no scenario.
+"""The search of a system that is one state machine: one process, no messages and no constraint.
 
 The other engines execute a step once, and look it up in all the global states that share it. Here no step is shared, so
 their tables would only cost time. This search is breadth-first over the states of the process.
@@ -25,11 +25,11 @@ NO_MESSAGES: frozenset[Value] = frozenset()
 def may_be_one_machine(system: System, properties: Sequence[Property]) -> bool:
     """Return whether to try a `DirectSearch`. Only the search shows whether the process sends messages to itself."""
     has_recoverable = any(checked.kind is Kind.RECOVERABLE for checked in properties)
-    return len(system.processes) == 1 and system.scenario is None and not has_recoverable
+    return len(system.processes) == 1 and system.constraint is None and not has_recoverable
 
 
 class DirectSearch:
-    """An `Engine` with the results of mode "exact". It gives up with an `inconclusive_reason` at the first message."""
+    """An `Engine` with the results of mode "bfs". It gives up with an `inconclusive_reason` at the first message."""
 
     uses_symmetry = False
     warning = None
@@ -133,7 +133,7 @@ class DirectSearch:
         return self.states
 
     @property
-    def local_tuples(self) -> int:
+    def local_vectors(self) -> int:
         return self.states
 
     @property

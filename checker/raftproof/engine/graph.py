@@ -1,6 +1,6 @@
 """All states and transitions of a small system as a graph.
 
-The system is explored twice. The exact search comes first: it is fast, so a system with too many states is refused
+The system is explored twice. The BFS comes first: it is fast, so a system with too many states is refused
 early. Then a search in plain Python builds the graph, and the two must agree on its size.
 """
 
@@ -22,7 +22,7 @@ from raftproof.model.properties import RAISED
 if TYPE_CHECKING:
     import networkx as nx
 
-    from raftproof.engine.bfs.search import ExactSearch
+    from raftproof.engine.bfs.search import BfsSearch
 
 
 class TooManyStatesError(UsageError):
@@ -55,7 +55,7 @@ def state_graph(
 
     An edge is a transition. Its attribute `event` is the event; its key is its number, counted from 0 in the order of
     the sources. Events that change nothing and steps that raise have no edge. So if no step raises, the numbers of
-    nodes and edges equal `.states` and `.transitions` of `check(system, [], mode="exact")`.
+    nodes and edges equal `.states` and `.transitions` of `check(system, [], mode="bfs")`.
 
     With `symmetry`, if the system has a `permute`, the graph is the quotient: a node is an orbit, that is, a state and
     all its permutations. It shows the state found first. An event may lead to a permutation of the state that its
@@ -104,10 +104,10 @@ def state_graph(
 
 def _explored(
     system: System, symmetry: bool, max_states: int | None, progress: Callable[[Progress], None] | None
-) -> "ExactSearch":
-    from raftproof.engine.bfs.search import ExactSearch  # slow to import
+) -> "BfsSearch":
+    from raftproof.engine.bfs.search import BfsSearch  # slow to import
 
-    search = ExactSearch(without_raising(system), (), SearchOptions(Limits(max_states=max_states), progress, symmetry))
+    search = BfsSearch(without_raising(system), (), SearchOptions(Limits(max_states=max_states), progress, symmetry))
     search.run()
     if max_states is not None and search.states > max_states:
         raise TooManyStatesError(search.states, max_states)

@@ -1,7 +1,7 @@
 """Evaluates properties, each predicate once per distinct argument.
 
 An `Evaluator` has one property. The `Monitor` of a search has all of them: an engine shows it each new state and step,
-and it answers with the name of a violated property, and records the witnesses of `sometimes` properties.
+and it answers with the name of a violated property, and records the witnesses of reachability properties.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -88,11 +88,11 @@ class Monitor:
 
     def broken_by_state(self, state: GlobalState, depth: int) -> str | None:
         """Record the witnesses in a new state; return the first property that it breaks, if any."""
-        combination = state.combination
-        if combination in self._evaluated_states:
+        vector = state.vector
+        if vector in self._evaluated_states:
             return None
-        self._evaluated_states.add(combination)
-        met = [witness for witness in self._missing if witness.is_true_somewhere(state)]
+        self._evaluated_states.add(vector)
+        met = [each for each in self._missing if each.is_true_somewhere(state)]
         self._record_witnesses(met, self._missing, depth)
         for invariant in self._always:
             if not invariant.is_true_everywhere(state):
@@ -105,7 +105,7 @@ class Monitor:
         if key in self.evaluated_steps:
             return None
         self.evaluated_steps.add(key)
-        met = [witness for witness in self._missing_step if witness.property.predicate(before, input, step)]
+        met = [each for each in self._missing_step if each.property.predicate(before, input, step)]
         self._record_witnesses(met, self._missing_step, depth)
         for rule in self._always_step:
             if not rule.property.predicate(before, input, step):
@@ -121,13 +121,13 @@ class Monitor:
         return None
 
     @property
-    def combinations(self) -> int:
-        """Number of evaluated combinations of process states and ghost."""
+    def vectors(self) -> int:
+        """Number of evaluated vectors of local states and ghost."""
         return len(self._evaluated_states)
 
     @property
     def state_properties(self) -> list[Property]:
-        """The properties of states that are still to be evaluated: invariants, then missing witnesses."""
+        """The properties of states that are still to be evaluated: invariants, then reachability properties."""
         return [evaluator.property for evaluator in (*self._always, *self._missing)]
 
     @property
@@ -139,7 +139,7 @@ class Monitor:
         """Return whether a step breaks a property, and whether it is a missing witness, without recording it."""
         return StepRemark(
             is_violation=not all(rule.property.predicate(before, input, step) for rule in self._always_step),
-            is_witness=any(witness.property.predicate(before, input, step) for witness in self._missing_step),
+            is_witness=any(each.property.predicate(before, input, step) for each in self._missing_step),
         )
 
     def forget(self, more_than: int) -> None:
@@ -151,9 +151,9 @@ class Monitor:
             evaluator.forget(more_than)
 
     def _record_witnesses(self, met: list[Evaluator], missing: list[Evaluator], depth: int) -> None:
-        for witness in met:
-            self.witness_depth[witness.property.name] = depth
-            missing.remove(witness)
+        for each in met:
+            self.witness_depth[each.property.name] = depth
+            missing.remove(each)
 
     def results(self, violated: str | None, complete: bool) -> tuple[PropertyResult, ...]:
         """Return the result of each property at the end of a search."""

@@ -1,4 +1,4 @@
-"""Compiles the kernels of one mode into the cache: `python -m raftproof.engine.precompile covering`.
+"""Compiles the kernels of one mode into the cache: `python -m raftproof.engine.precompile subsumption`.
 
 A large search on a new machine starts this program in the background; see `jit/tiering.py`. numba compiles a kernel
 for the argument types of its first call, so the simplest way to compile all kernels is to run a small search.
@@ -33,7 +33,7 @@ def compile_mode(mode: Mode) -> None:
     with locked(mode):
         if is_compiled(mode):
             return
-        goals = [recoverable("End", lambda state: state == LAST_STATE)] if mode == "exact" else []
+        goals = [recoverable("End", lambda state: state == LAST_STATE)] if mode == "bfs" else []
         if check(System([SampleProcess()]), goals, mode=mode).complete:
             mark_compiled(mode)
 

@@ -86,7 +86,7 @@ class Engine(Protocol):
     def local_transitions(self) -> int: ...
 
     @property
-    def local_tuples(self) -> int | None: ...
+    def local_vectors(self) -> int | None: ...
 
     @property
     def uses_symmetry(self) -> bool: ...
@@ -95,13 +95,13 @@ class Engine(Protocol):
     def warning(self) -> str | None: ...
 
     def fingerprints(self) -> bytes:
-        """Return `Result.fingerprints`; empty if the engine does not keep the combinations of process states."""
+        """Return `Result.fingerprints`; empty if the engine does not keep the vectors of local states."""
 
     # For the audits, which look for mistakes in the model after the search.
 
     @property
     def evaluated_steps(self) -> Collection[tuple[int, Value, Value]]:
-        """The steps that the scenario has allowed, as (pid, state, input)."""
+        """The steps that the constraint has allowed, as (pid, state, input)."""
 
     def answers(self) -> Answers:
         """Return the calls that the search has made to the model."""

@@ -66,8 +66,8 @@ class ReferenceSearch:
         return len({local for state in self.parents for local in state.processes})
 
     @property
-    def local_tuples(self) -> int:
-        return len({state.combination for state in self.parents})
+    def local_vectors(self) -> int:
+        return len({state.vector for state in self.parents})
 
     @property
     def warning(self) -> str | None:
@@ -100,9 +100,7 @@ class ReferenceSearch:
                 return
             self.depth = depth
             depth += 1  # of the states that this level reaches
-            self.growth.on_level(
-                self.monitor.combinations, self.states, depth, partial(self._path_to_fullest, frontier)
-            )
+            self.growth.on_level(self.monitor.vectors, self.states, depth, partial(self._path_to_fullest, frontier))
             reached: list[GlobalState] = []
             for position, state in enumerate(frontier):
                 if position % STATES_PER_BUDGET_CHECK == 0:

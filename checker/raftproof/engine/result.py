@@ -21,10 +21,10 @@ class GlobalState(NamedTuple):
     queue that is not empty."""
 
     ghost: Value
-    """The state of the scenario; None without one."""
+    """The state of the constraint; None without one."""
 
     @property
-    def combination(self) -> tuple[tuple[Value, ...], Value]:
+    def vector(self) -> tuple[tuple[Value, ...], Value]:
         """The process states and the ghost: all that a property can read."""
         return self.processes, self.ghost
 
@@ -123,19 +123,19 @@ class Result:
     """The limit that ended the search."""
 
     states: int
-    """Distinct global states in modes "reference" and "exact" (with symmetry: up to permutation), kept ones in mode
-    "covering", merged ones in mode "merging"."""
+    """Distinct global states in modes "reference" and "bfs" (with symmetry: up to permutation), kept ones in mode
+    "subsumption", abstract ones in mode "abstraction"."""
 
     all_states: int | None
-    """States including permutations, as any exact checker without symmetry counts them. None in modes "covering" and
-    "merging"."""
+    """States including permutations, as any exact checker without symmetry counts them. None in modes "subsumption" and
+    "abstraction"."""
 
     transitions: int
     """Enabled inputs, deliveries and losses of all expanded states, without those that change nothing."""
 
     depth: int
     """The greatest distance from the initial state; after a violation, the length of the counterexample. Mode
-    "covering" does not count steps that only send."""
+    "subsumption" does not count steps that only send."""
 
     local_states: int
     """Distinct process states."""
@@ -143,9 +143,9 @@ class Result:
     local_transitions: int
     """Distinct pairs of a process state and an input that were executed."""
 
-    local_tuples: int | None
-    """Distinct combinations of process states and ghost, including permutations. The same in every mode, but None in
-    mode "merging"."""
+    local_vectors: int | None
+    """Distinct vectors of local states and ghost, including permutations. The same in every mode, but None in
+    mode "abstraction"."""
 
     seconds: float
     peak_memory: int
@@ -164,7 +164,7 @@ class Result:
     """The model's own limits, as given to `check`."""
 
     stuck: int | None = None
-    """Visited states in which no process can do anything. None in mode "merging", or if not `complete`."""
+    """Visited states in which no process can do anything. None in mode "abstraction", or if not `complete`."""
 
     warning: str | None = None
     """A likely mistake in the model."""
@@ -172,13 +172,13 @@ class Result:
     fair_inputs: bool = False
     """Whether liveness assumes weak fairness of each input, and not only of each process."""
 
-    partitions: int = 1
+    cases: int = 1
     """Parts that were explored separately. With several, the numbers of states and transitions are sums, in which
     shared ones count repeatedly, and `peak_memory` is that of the largest."""
 
     fingerprints: bytes = field(default=b"", repr=False)
-    """On request: a hash and the number of permutations of each combination, 8 bytes each. They serve to count
-    `local_tuples` over partitions; no verdict depends on them."""
+    """On request: a hash and the number of permutations of each vector, 8 bytes each. They serve to count
+    `local_vectors` over cases; no verdict depends on them."""
 
     arcs: frozenset[Arc] = field(default=frozenset(), repr=False)
     """On request: the code of the model that a complete exploration has executed."""

@@ -2,7 +2,7 @@
 
 This module defines the meaning of a model, and every engine gets the results of the model's functions through it. The
 functions `execute_*` call the model and validate its answers; `Semantics` caches them and applies the network and the
-scenario.
+constraint.
 """
 
 import math
@@ -17,7 +17,7 @@ from raftproof.errors import ModelError
 from raftproof.model import DEFER, FORBID, START, Deliver, Envelope, Network, Process, Send, Step, System, Value
 from raftproof.model.equality import KnownValues, is_standard_module
 from raftproof.model.networks import NETWORKS, Contents, after_consuming, after_send, deliverable
-from raftproof.model.system import UNHASHABLE, is_hashable, noticing, require_hashable
+from raftproof.model.system import UNHASHABLE, is_hashable, labelled, require_hashable
 
 LOCATION = "_raftproof_location"
 """The attribute of an exception that has its file and line."""
@@ -77,7 +77,7 @@ class Semantics:
         self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
         """By (first pid, state, input)."""
         self.cached_moves: dict[tuple[int, Value, Value, Value], Move | None] = {}
-        """By (pid, state, input, ghost). A scenario sees the pid, so moves are not shared."""
+        """By (pid, state, input, ghost). A constraint sees the pid, so moves are not shared."""
 
         self._states = {first: KnownValues("states") for first in self.same_process}
         self._inputs = {first: KnownValues("inputs") for first in self.same_process}
@@ -131,14 +131,14 @@ class Semantics:
         return self._initial
 
     def _initial_ghost(self) -> Value:
-        scenario = self.system.scenario
-        if scenario is None:
+        constraint = self.system.constraint
+        if constraint is None:
             return None
-        ghost = ghost_after(scenario.initial)
+        ghost = ghost_after(constraint.initial)
         for pid, start in self.first_steps:
-            ghost = ghost_after(scenario.observe(ghost, pid, start.state, START, start))
+            ghost = ghost_after(constraint.observe(ghost, pid, start.state, START, start))
             if ghost is None:
-                raise ModelError(f"the scenario forbids the start of process {pid}: allow the input START")
+                raise ModelError(f"the constraint forbids the start of process {pid}: allow the input START")
         return self.ghosts.add(ghost)
 
     def successors(self, state: GlobalState) -> Iterator[Successor]:
@@ -195,15 +195,15 @@ class Semantics:
     def _new_move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
         step = self.step(pid, before, input)
         event = Event(pid, input)
-        scenario = self.system.scenario
+        constraint = self.system.constraint
         if step is None:
             return None
         if isinstance(step, Exception):
-            is_forbidden = scenario is not None and noticing(scenario).forbids(ghost, pid, before, input)
+            is_forbidden = constraint is not None and labelled(constraint).forbids(ghost, pid, before, input)
             return None if is_forbidden else Move(event, None, error=step)
         after = None
-        if scenario is not None:
-            after = ghost_after(scenario.observe(ghost, pid, before, input, step))
+        if constraint is not None:
+            after = ghost_after(constraint.observe(ghost, pid, before, input, step))
             if after is None:
                 return None
         return Move(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
@@ -248,13 +248,13 @@ class Semantics:
 
 
 def ghost_after(answer: Value) -> Value | None:
-    """Return the scenario's ghost after a step, None if it forbids the step.
+    """Return the constraint's ghost after a step, None if it forbids the step.
 
     Raises ModelError if it returned None: a forgotten `return` would forbid every step, and every property would hold.
     """
     if answer is None:
-        raise ModelError("the scenario returned None after a step: return the ghost, or FORBID to exclude the step")
-    require_hashable(answer, "the scenario")
+        raise ModelError("the constraint returned None after a step: return the ghost, or FORBID to exclude the step")
+    require_hashable(answer, "the constraint")
     return None if answer is FORBID else answer
 
 

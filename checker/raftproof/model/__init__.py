@@ -1,4 +1,4 @@
-"""The input of the checker: processes, a network, a scenario, properties."""
+"""The input of the checker: processes, a network, an action constraint, properties."""
 
 from raftproof.model.actions import shared_variables
 from raftproof.model.process import DEFER, START, Deferral, Deliver, Process, Send, Step, Value
@@ -16,11 +16,11 @@ from raftproof.model.properties import (
 )
 from raftproof.model.system import (
     FORBID,
+    ActionConstraint,
     Envelope,
+    LabelledConstraint,
     Network,
-    NoticingScenario,
     Prohibition,
-    Scenario,
     System,
 )
 
@@ -28,16 +28,16 @@ __all__ = [
     "DEFER",
     "FORBID",
     "START",
+    "ActionConstraint",
     "Deferral",
     "Deliver",
     "Envelope",
     "Kind",
+    "LabelledConstraint",
     "Network",
-    "NoticingScenario",
     "Process",
     "Prohibition",
     "Property",
-    "Scenario",
     "Scope",
     "Send",
     "Step",

@@ -1,7 +1,7 @@
 """Linearizability as a property of a model (Herlihy and Wing, TOPLAS 1990).
 
-Clients report their operations as outputs of their steps, the scenario `RecordCalls` collects them, and `linearizable`
-judges them with a sequential model of `raftproof.history`, such as `Register`.
+Clients report their operations as outputs of their steps, the constraint `RecordCalls` collects them, and
+`linearizable` judges them with a sequential model of `raftproof.history`, such as `Register`.
 """
 
 import dataclasses
@@ -19,7 +19,7 @@ from raftproof.history.values import distinct, to_hashable
 from raftproof.model.equality import is_identical, require_identical
 from raftproof.model.process import Deliver, Send, Step, Value
 from raftproof.model.properties import Property, always, sometimes
-from raftproof.model.system import FORBID, NoticingScenario, Scenario, noticing
+from raftproof.model.system import FORBID, ActionConstraint, LabelledConstraint, labelled
 
 __all__ = [
     "Client",
@@ -144,29 +144,29 @@ class RecordedCall(Struct, frozen=True, cache_hash=True):
 
 
 class CallHistory(NamedTuple):
-    """The ghost of `RecordCalls`: all operations in the order of their ids, and the ghost of the inner scenario."""
+    """The ghost of `RecordCalls`: all operations in the order of their ids, and the ghost of the inner constraint."""
 
     calls: tuple[RecordedCall, ...]
     inner: Value
 
 
-class RecordCalls(NoticingScenario):
-    """The scenario that records the outputs `Invoke` and `Return`. `inner` is a scenario of your own, if any."""
+class RecordCalls(LabelledConstraint):
+    """The constraint that records the outputs `Invoke` and `Return`. `inner` is a constraint of your own, if any."""
 
-    def __init__(self, inner: Scenario | None = None) -> None:
-        self._inner = None if inner is None else noticing(inner)
+    def __init__(self, inner: ActionConstraint | None = None) -> None:
+        self._inner = None if inner is None else labelled(inner)
         self.initial = CallHistory((), () if inner is None else inner.initial)
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Value:
         events = tuple((pid, output) for output in step.outputs if isinstance(output, Invoke | Return))
-        inner = None if self._inner is None else self._inner.notice(pid, before, input, step)
+        inner = None if self._inner is None else self._inner.label(pid, before, input, step)
         return (events, inner) if events or inner is not None else None
 
-    def update(self, ghost: CallHistory, notice: Any) -> Value:
+    def update(self, ghost: CallHistory, label: Any) -> Value:
         calls, inner = ghost
-        events, inner_notice = notice
-        if self._inner is not None and inner_notice is not None:
-            inner = self._inner.update(inner, inner_notice)
+        events, inner_label = label
+        if self._inner is not None and inner_label is not None:
+            inner = self._inner.update(inner, inner_label)
             if inner is FORBID or inner is None:
                 return inner
         for pid, output in events:
@@ -191,7 +191,7 @@ def with_output(calls: tuple[RecordedCall, ...], pid: int, output: Invoke | Retu
 
 def calls_in(ghost: Any) -> tuple[RecordedCall, ...]:
     if not isinstance(ghost, CallHistory):
-        raise ModelError("the operations of clients are not recorded: give the system scenario=RecordCalls()")
+        raise ModelError("the operations of clients are not recorded: give the system constraint=RecordCalls()")
     return ghost.calls
 
 
@@ -302,8 +302,8 @@ def linearizable(model: Model, name: str = "Linearizable") -> Property:
 
     invariant = always(name, holds, "cluster", view=lambda _: None, ghost_view=calls_in, explain=explain)
     # Operations that are never answered are linearizable too, so a server that never answers must not pass.
-    witness = dataclasses.replace(answered(), name=f"{name!r} has an answer to judge")
-    return dataclasses.replace(invariant, witness=witness)
+    reachability = dataclasses.replace(answered(), name=f"{name!r} has an answer to judge")
+    return dataclasses.replace(invariant, reachability=reachability)
 
 
 def answered(function: str | None = None) -> Property:

@@ -27,8 +27,8 @@ class Deliver(Struct, frozen=True, cache_hash=True):
 class Step(NamedTuple):
     """The result of an input: the next state, and the messages to send, in order.
 
-    `outputs` holds other results that a scenario or a step property may read, such as an answer to a client. It is not
-    part of the global state.
+    `outputs` holds other results that a constraint or a step property may read, such as an answer to a client. It is
+    not part of the global state.
     """
 
     state: Value
@@ -62,7 +62,7 @@ class Start(enum.Enum):
 
 
 START: Final = Start.START
-"""The input that a scenario and a property of steps see for a process that starts with messages or outputs."""
+"""The input that a constraint and a property of steps see for a process that starts with messages or outputs."""
 
 
 class Process(Protocol):

@@ -1,4 +1,4 @@
-"""Properties to check: safety, witnesses, recoverability, liveness.
+"""Properties to check: safety, reachability, recoverability, liveness.
 
 A property is a predicate, its *scope* (the arguments that it gets), and its *kind* (where it must be true). No
 predicate sees the network. That lets the engines evaluate it once for all states with the same process states and
@@ -77,8 +77,8 @@ class Property:
     unfair: Predicate | None = None
     """See `eventually`."""
 
-    witness: "Property | None" = None
-    """A `sometimes` property without which this one says nothing; `check` checks it too."""
+    reachability: "Property | None" = None
+    """A reachability property without which this one says nothing; `check` checks it too."""
 
     def __post_init__(self) -> None:
         if not isinstance(self.name, str) or not self.name.strip() or self.name == RAISED:
@@ -233,7 +233,7 @@ def sometimes(
     ghost_view: View | None = None,
     symmetric: bool = False,
 ) -> Property:
-    """Return the property that the predicate is true somewhere. Without such a *witness*, the verdict is "vacuous".
+    """Return a reachability property: the predicate is true somewhere. If it never is, the verdict is "vacuous".
 
     Use it to show that a model reaches the situations that its invariants are about.
 
@@ -264,7 +264,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
 
     If the network may lose messages, the goal must be reachable even if all messages in it are lost now. On UNORDERED
     and FIFO networks, losses are events, so AG EF already includes them. On DUPLICATING networks, messages are
-    never removed. There, the goal must be reachable from every reachable combination of process states and ghost with
+    never removed. There, the goal must be reachable from every reachable vector of local states and ghost with
     an empty network. Messages that are sent later may arrive.
 
     Args:
@@ -358,8 +358,8 @@ def leads_to(
         ValueError: The name is empty, or the arguments do not fit together.
 
     Examples:
-        >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").witness.name
+        >>> leads_to("Served", lambda state: state == "waiting", lambda state: state == "done").reachability.name
         "The trigger of 'Served' occurs"
     """
-    witness = sometimes(f"The trigger of {name!r} occurs", trigger, over)
-    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, witness=witness)
+    reachability = sometimes(f"The trigger of {name!r} occurs", trigger, over)
+    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, reachability=reachability)

@@ -1,4 +1,4 @@
-"""A system: processes, a network between them, and a scenario that limits them."""
+"""A system: processes, a network between them, and an action constraint that limits them."""
 
 import enum
 import inspect
@@ -74,14 +74,14 @@ class Prohibition(enum.Enum):
 
 
 FORBID: Final = Prohibition.FORBID
-"""Returned by a scenario, instead of a ghost, to forbid a step."""
+"""Returned by a constraint, instead of a ghost, to forbid a step."""
 
 
-class Scenario(Protocol):
-    """A deterministic observer of all steps, which may forbid them.
+class ActionConstraint(Protocol):
+    """An action constraint with history variables: it sees all steps, and may forbid them. It is deterministic.
 
-    Its ghost is part of the global state. Use it for budgets (at most two crashes) and for history (all acknowledged
-    writes).
+    The history variables are one value, the *ghost*, which is part of the global state. Use it for budgets (at most two
+    crashes) and for history (all acknowledged writes).
 
     Forbidding a step excludes every behaviour that contains it, as an ACTION_CONSTRAINT does in TLC. A message whose
     delivery is forbidden stays in the network; on a FIFO network it also blocks all messages behind it. To let a
@@ -99,31 +99,32 @@ class Scenario(Protocol):
         """Return the ghost after the step, or FORBID to exclude the step."""
 
 
-class NoticingScenario(ABC):
-    """A scenario in two parts, which explorers can call much less often than `observe`.
+class LabelledConstraint(ABC):
+    """An action constraint in two parts, which explorers can call much less often than `observe`.
 
-    `notice` extracts the relevant facts from a step without knowing the ghost; `update` applies them to a ghost.
+    `label` returns the *action label* of a step: its relevant facts, whatever the ghost is. `update` applies a label
+    to a ghost.
     """
 
     initial: Value
 
     @abstractmethod
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Value | None:
         """Return the facts for `update`; None if the step is always allowed and changes no ghost."""
 
     @abstractmethod
-    def update(self, ghost: Any, notice: Any) -> Value:
+    def update(self, ghost: Any, label: Any) -> Value:
         """Return the ghost after a step, or FORBID to exclude the step."""
 
     def observe(self, ghost: Any, pid: int, before: Any, input: Any, step: Step) -> Value:
         """Return the ghost after the step, or FORBID to exclude the step."""
-        notice = self.notice(pid, before, input, step)
-        return ghost if notice is None else self.update(ghost, notice)
+        label = self.label(pid, before, input, step)
+        return ghost if label is None else self.update(ghost, label)
 
     def forbids(self, ghost: Any, pid: int, before: Any, input: Any) -> bool:
         """Return whether an input is forbidden, whatever its step is. It is asked only if the process raises.
 
-        Override this if `notice` reads the step even for an input that is forbidden anyway.
+        Override this if `label` reads the step even for an input that is forbidden anyway.
         """
         try:
             return self.observe(ghost, pid, before, input, UnknownStep(before)) is FORBID
@@ -149,23 +150,23 @@ class UnknownStep(Step):
     __hash__ = _refuse
 
 
-class NoticeEverything(NoticingScenario):
-    """A plain scenario in two parts: the notice is the whole step."""
+class WholeStepLabels(LabelledConstraint):
+    """A plain constraint in two parts: the label is the whole step."""
 
-    def __init__(self, scenario: Scenario) -> None:
-        self._scenario = scenario
-        self.initial = scenario.initial
+    def __init__(self, constraint: ActionConstraint) -> None:
+        self._constraint = constraint
+        self.initial = constraint.initial
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Value:
         return pid, before, input, step
 
-    def update(self, ghost: Any, notice: Any) -> Value:
-        return self._scenario.observe(ghost, *notice)
+    def update(self, ghost: Any, label: Any) -> Value:
+        return self._constraint.observe(ghost, *label)
 
 
-def noticing(scenario: Scenario) -> NoticingScenario:
-    """Return any scenario in two parts, so that the engines need to know only that form."""
-    return scenario if isinstance(scenario, NoticingScenario) else NoticeEverything(scenario)
+def labelled(constraint: ActionConstraint) -> LabelledConstraint:
+    """Return any constraint in two parts, so that the engines need to know only that form."""
+    return constraint if isinstance(constraint, LabelledConstraint) else WholeStepLabels(constraint)
 
 
 @dataclass(frozen=True)
@@ -181,7 +182,7 @@ class System:
     """Whether UNORDERED and FIFO networks may drop messages; a DUPLICATING one always may. A FIFO network drops only
     the head of a queue: any other loss is equivalent to a later loss of the head."""
 
-    scenario: Scenario | None = None
+    constraint: ActionConstraint | None = None
 
     permute: Callable[[Any, tuple[int, ...]], Any] | None = None
     """`permute(value, permutation)` replaces each pid i in a state, input, message or ghost by permutation[i].
@@ -190,11 +191,11 @@ class System:
     to permutation.
     """
 
-    summarize: Callable[[Any, Any], Value] | None = None
-    """For merging mode: `summarize(summary, state)` returns the summary of a process that has entered a state.
+    abstraction_key: Callable[[Any, Any], Value] | None = None
+    """For abstraction mode: `abstraction_key(key, state)` returns the key of a process that has entered a state.
 
-    At the start, `summary` is None. States with equal summaries are explored together. A poor summary costs time, but
-    cannot cause a wrong verdict. `permute` must permute summaries too.
+    At the start, `key` is None. States with equal keys are explored together. A poor key costs time, but cannot
+    cause a wrong verdict. `permute` must permute keys too.
     """
 
     audit: bool = True
@@ -227,12 +228,12 @@ class System:
             for method, parameters in METHODS.items():
                 require_method(f"process {pid}", process, method, parameters)
             refuse_discarded_steps(process)
-        if isinstance(self.scenario, type):
-            raise ModelError(f"the scenario is a class: expected an object, such as {self.scenario.__name__}()")
-        if self.scenario is not None:
-            require_method("the scenario", self.scenario, "observe", ("ghost", "pid", "before", "input", "step"))
-            if self.scenario.initial is None:
-                raise ModelError("a scenario's ghost cannot be None; begin with () instead")
+        if isinstance(self.constraint, type):
+            raise ModelError(f"the constraint is a class: expected an object, such as {self.constraint.__name__}()")
+        if self.constraint is not None:
+            require_method("the constraint", self.constraint, "observe", ("ghost", "pid", "before", "input", "step"))
+            if self.constraint.initial is None:
+                raise ModelError("a constraint's ghost cannot be None; begin with () instead")
         if not isinstance(self.network, Network):
             names = ", ".join(f"Network.{each.name}" for each in Network)
             raise ModelError(f"network must be one of {names}, not {self.network!r}")

@@ -2,10 +2,10 @@
 
 - The model: `bounds` limits it, `process` runs one server, `system` joins the servers and records their history, and
   `symmetry` permutes them. `labels` puts their steps into words.
-- `properties`: the invariants, the refinement of the specification, and the witnesses. `selection` finds them by name.
+- `properties`: the invariants, the refinement of the specification, and reachability. `selection` finds them by name.
 - Other rules than the core's: `mutants` has known bugs, `rules` loads your own.
 - Ways to check: the `suite` of small explorations with its `suite_results` and its `coverage`; one large exploration in
-  `partitions`; random `walks` with the rates of `simulation`; the table of `fault_tolerance`.
+  `case_split`; random `walks` with the rates of `simulation`; the table of `fault_tolerance`.
 """
 
 from raftproof.raft.bounds import Bounds

@@ -47,7 +47,7 @@ class Bounds:
         joint: Changes also replace any number of voters, by joint consensus. Entering and leaving it is one change.
         pre_vote: A server starts an election only if it would win (PreVote). Any server may have heard from a leader
             recently, and then ignores candidates (stickiness).
-        torn_steps: A crash may also happen between two outputs of one step.
+        crash_points: A crash may also happen between two outputs of one step.
         saved_commits: A server may also restart with any commit index that it had before.
         batch: The maximum number of entries in one AppendEntries.
         batch_bytes: The maximum number of bytes in their commands.
@@ -82,7 +82,7 @@ class Bounds:
     promotions_only: bool = False
     joint: bool = False
     pre_vote: bool = False
-    torn_steps: bool = False
+    crash_points: bool = False
     saved_commits: bool = False
     batch: int = 8
     batch_bytes: int = MAX_APPEND_BYTES
@@ -110,9 +110,9 @@ class Bounds:
 
     @property
     def is_symmetric(self) -> bool:
-        """Whether the bounds treat all servers alike; torn steps do not, as they order messages."""
+        """Whether the bounds treat all servers alike; crash points do not, as they order messages."""
         has_names = names_servers(self.election_rule) or names_servers(self.commit_rule)
-        return not (self.candidates or self.cut or self.torn_steps or has_names)
+        return not (self.candidates or self.cut or self.crash_points or has_names)
 
     def raft(self, variant: type[Raft] = Raft) -> Raft:
         """Return the protocol for this cluster, perhaps with other rules. Raises UsageError if they refuse it."""
@@ -135,7 +135,7 @@ class Bounds:
             counted(self.terms, "term"),
             counted(self.entries, "client entry", "client entries"),
             counted(self.crashes, "crash", "crashes"),
-            "crashes also within steps" if self.torn_steps else "",
+            "crashes also within steps" if self.crash_points else "",
             "restarts also with a saved commit index" if self.saved_commits else "",
             counted(self.reads, "read"),
             counted(self.heartbeats, "heartbeat"),
@@ -202,6 +202,7 @@ class Bounds:
     @staticmethod
     def from_dict(plain: dict[str, Any]) -> "Bounds":
         """Return the bounds from the result of `to_dict`. Raises UsageError if they are invalid."""
+        plain = {OLD_NAMES.get(name, name): value for name, value in plain.items()}
         missing = ALWAYS_SAVED - plain.keys()
         unknown = plain.keys() - {field.name for field in fields(Bounds)}
         differing = missing | unknown
@@ -212,6 +213,9 @@ class Bounds:
         except msgspec.ValidationError as error:
             raise UsageError(f"invalid bounds of a Raft model: {error}") from error
 
+
+OLD_NAMES = {"torn_steps": "crash_points"}
+"""The names of bounds in older files."""
 
 ALWAYS_SAVED = {
     "servers",
@@ -224,7 +228,7 @@ ALWAYS_SAVED = {
     "transfers",
     "quorum_timeouts",
     "forwarding",
-    "torn_steps",
+    "crash_points",
     "batch",
     "network",
     "lossy",
@@ -284,8 +288,8 @@ def choice_faults(bounds: Bounds) -> Iterator[str]:
         yield "invalid changes 0: expected at least 1 with spares, learners or joint consensus"
     if bounds.promotions_only and (bounds.joint or not (bounds.spares and bounds.learners)):
         yield "invalid promotions_only: expected spares and learners, and no joint consensus"
-    if bounds.torn_steps and not bounds.crashes:
-        yield "invalid crashes 0: expected at least 1 with torn steps"
+    if bounds.crash_points and not bounds.crashes:
+        yield "invalid crashes 0: expected at least 1 with crash points"
     if bounds.saved_commits and not bounds.crashes:
         yield "invalid crashes 0: expected at least 1 with saved commits"
     for term in bounds.candidates:

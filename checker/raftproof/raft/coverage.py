@@ -74,7 +74,7 @@ class Coverage(NamedTuple):
 
 
 def differs_from_raft(bounds: Bounds) -> Property:
-    """Return the witness that changed rules have an effect. Without it, the verdict would be about `Raft`."""
+    """Return the property that changed rules sometimes have an effect. Otherwise the verdict is about `Raft`."""
     original = RaftProcess(bounds.raft(), bounds)
 
     def differs(before: Node, input: Any, step: Step) -> bool:

@@ -1,6 +1,6 @@
 """Explore the implementation, without any formula, to find how many permanent failures a cluster survives.
 
-For all reachable combinations of server states and all subsets of failed servers, a search decides whether the
+For all reachable vectors of local states and all subsets of failed servers, a search decides whether the
 survivors can commit a new write. All messages in flight are lost; the survivors keep their state.
 
 If the members change in the run, only failures that leave a live quorum count: then a new write must be possible.
@@ -32,7 +32,7 @@ from raftproof.raft.system import raft_system
 from raftproof.wording import counted
 
 if TYPE_CHECKING:
-    from raftproof.engine.covering.search import CoveringSearch
+    from raftproof.engine.subsumption.search import SubsumptionSearch
 
 Answer = Literal["yes", "some", "no"]
 
@@ -74,7 +74,7 @@ class Cell:
 
     failures: int
     situations: int
-    """The pairs of a combination of server states and a subset of failed servers."""
+    """The pairs of a vector of local states and a subset of failed servers."""
     possible: int
     """The situations from which the survivors can commit a new write."""
     different: int
@@ -100,8 +100,8 @@ class FailureRow:
     bounds: Bounds
     states: int
     """The states kept while exploring the run before the failures."""
-    combinations: int
-    """The reachable combinations of server states, up to a permutation of the servers."""
+    vectors: int
+    """The reachable vectors of local states, up to a permutation of the servers."""
     hopeless: int
     """The states visited after failures in search of a new write that cannot be committed."""
     seconds: float
@@ -177,12 +177,12 @@ class RowBuilder:
         seconds = self.budget.seconds - begun
         self.rows.append(FailureRow(bounds, run.states, len(reached), len(continuations.hopeless), seconds, cells))
 
-    def _run(self, bounds: Bounds) -> "CoveringSearch":
-        from raftproof.engine.covering.search import CoveringSearch  # importing compiled code is slow
+    def _run(self, bounds: Bounds) -> "SubsumptionSearch":
+        from raftproof.engine.subsumption.search import SubsumptionSearch  # importing compiled code is slow
 
         system = raft_system(bounds, self._variant, NonRaisingServer)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
-        run = CoveringSearch(system, (), SearchOptions(Limits(max_seconds=left), self._progress))
+        run = SubsumptionSearch(system, (), SearchOptions(Limits(max_seconds=left), self._progress))
         run.run()
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")

@@ -52,18 +52,18 @@ class CrashWithin(core.Value, frozen=True, tag=True):
 
 
 class Lost(core.Value, frozen=True, tag=True):
-    """The last output of a torn step: the state that the server had in memory when it crashed."""
+    """The last output of a step that ends at a crash point: the state that the server had in memory when it crashed."""
 
     server: core.ServerState
 
 
-Announcement = CrashWithin | HearsLeader
+NondeterministicChoice = CrashWithin | HearsLeader
 """Inputs that the core does not see: they only prepare the next step.
 
 They are steps of their own because a delivery is only a message: it cannot carry these choices.
 """
 
-ModelInput = core.Input | Crash | Announcement
+ModelInput = core.Input | Crash | NondeterministicChoice
 
 KINDS_OF_CHANGE = (core.Membership.VOTER, core.Membership.REMOVED, core.Membership.LEARNER)
 
@@ -84,7 +84,7 @@ class RaftProcess:
         return Node(server, core.DurableState())
 
     def inputs(self, node: Node) -> Iterable[ModelInput]:
-        """Yield the possible timeouts, requests and crashes; the scenario limits their number.
+        """Yield the possible timeouts, requests and crashes; the constraint limits their number.
 
         A driver can give any input in any role. Those that the role does not expect are executed here, and left out if
         they have no effect.
@@ -157,7 +157,7 @@ class RaftProcess:
         yield Crash()
         if self.bounds.saved_commits:
             yield from map(Crash, range(node.disk.log.first_index, len(node.applied) + 1))
-        if self.bounds.torn_steps and node.crash_after is None:
+        if self.bounds.crash_points and node.crash_after is None:
             yield from map(CrashWithin, range(1, 2 * self.bounds.servers))
 
     def _reacts(self, node: Node, input: core.Input) -> bool:
@@ -187,11 +187,11 @@ class RaftProcess:
         for output in done:
             require_types(output, core.Output)
         if node.crash_after is not None:
-            return self._torn_step(node, server, done)
+            return self._crash_within(node, server, done)
         after = Node(server, disk_after(node.disk, done), applied=applied_after(node.applied, done))
         return Step(after, sends_of(done), done)
 
-    def _torn_step(self, node: Node, server: core.ServerState, outputs: tuple[core.Output, ...]) -> Step | Deferral:
+    def _crash_within(self, node: Node, server: core.ServerState, outputs: tuple[core.Output, ...]) -> Step | Deferral:
         """Execute only the first outputs, then crash.
 
         Return DEFER if another crash has the same result. This is a crash before the step if the disk is unchanged and
@@ -236,7 +236,7 @@ def require_types(value: Any, expected: Any) -> None:
 
 
 def at_rest(node: Node) -> Node:
-    """Return a node without announcements for its next step."""
+    """Return a node without nondeterministic choices for its next step."""
     return Node(node.server, node.disk, applied=node.applied)
 
 

@@ -31,34 +31,34 @@ def words_of(name: str) -> list[str]:
 def select_properties(properties: Iterable[Property], names: Sequence[str] | None) -> list[Property]:
     """Return the named properties, by default all. Raises UsageError for an unknown name.
 
-    The witnesses are always included, so that nothing holds vacuously.
+    Reachability properties are always included, so that nothing holds vacuously.
     """
     known = {each.name: each for each in properties}
     if not names:
         return list(known.values())
-    witnesses = [name for name, each in known.items() if each.kind is Kind.SOMETIMES]
-    advice = "within these bounds, expected one of " + ", ".join(name for name in known if name not in witnesses)
+    must_reach = [name for name, each in known.items() if each.kind is Kind.SOMETIMES]
+    advice = "within these bounds, expected one of " + ", ".join(name for name in known if name not in must_reach)
     wanted = [property_name(name, known, advice) for name in names]
-    return [each for name, each in known.items() if name in wanted or name in witnesses]
+    return [each for name, each in known.items() if name in wanted or name in must_reach]
 
 
 def suite_property_names(names: Sequence[str]) -> list[str]:
     """Return the names as the suite spells them. Raises UsageError for an unknown name."""
     required = dict.fromkeys(name for exploration in SUITE for name in exploration.properties)
-    witnesses = [name for exploration in SUITE for name in exploration.witnesses]
+    must_reach = [name for exploration in SUITE for name in exploration.must_reach]
     advice = "expected one of " + ", ".join(required)
-    return [property_name(name, [*required, *witnesses], advice) for name in names]
+    return [property_name(name, [*required, *must_reach], advice) for name in names]
 
 
 def select_explorations(names: Collection[str]) -> list[Exploration]:
     """Return the explorations of the suite that have one of these properties; all if there are no names."""
     if not names:
         return list(SUITE)
-    return [each for each in SUITE if not {*each.properties, *each.witnesses}.isdisjoint(names)]
+    return [each for each in SUITE if not {*each.properties, *each.must_reach}.isdisjoint(names)]
 
 
 def default_mode(bounds: Bounds) -> Mode:
-    """Return the mode for one exploration. Covering and merging need a network that duplicates messages."""
+    """Return the mode for one exploration. Subsumption and abstraction need a network that duplicates messages."""
     if bounds.network is not Network.DUPLICATING:
-        return "exact"
-    return "merging" if bounds.changes or bounds.pre_vote else "covering"
+        return "bfs"
+    return "abstraction" if bounds.changes or bounds.pre_vote else "subsumption"

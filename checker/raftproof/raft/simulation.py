@@ -10,7 +10,7 @@ from raftproof.engine import GlobalState
 from raftproof.model import Step, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.process import Announcement, Crash, CrashWithin, HearsLeader, Node, core_input
+from raftproof.raft.process import Crash, CrashWithin, HearsLeader, Node, NondeterministicChoice, core_input
 from raftproof.raft.system import History
 
 RATES: Mapping[Value, float] = {
@@ -81,10 +81,10 @@ class Recorder:
     def _records(self, before: Node, input: Any, step: Step) -> Iterator[dict[str, Any]]:
         """Yield the observable records of a step: for a crash, only the restart.
 
-        A torn step is recorded as a step that sent only some of its messages, followed by a restart from disk.
+        A step that ends at a crash point is recorded with the messages that it sent, followed by a restart from disk.
         """
         after: Node = step.state  # type: ignore[assignment]
-        if isinstance(input, Announcement):
+        if isinstance(input, NondeterministicChoice):
             return
         if isinstance(input, Crash):
             yield trace.start_record(self._names, after.server, before.server.log)
@@ -95,6 +95,6 @@ class Recorder:
             yield trace.step_record(self._names, before.server, input, after.server, done)
             return
         *done, lost = done
-        known = trace.known_of_torn_step(before.server, lost.server, after.disk, done)
+        known = trace.known_at_crash_point(before.server, lost.server, after.disk, done)
         yield trace.step_record(self._names, before.server, input if known is lost.server else None, known, done)
         yield trace.start_record(self._names, after.server, known.log)

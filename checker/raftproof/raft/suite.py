@@ -13,11 +13,11 @@ from typing import Any, NamedTuple, Protocol
 
 from raftproof.budget import Budget, Limits, default_memory
 from raftproof.engine import Mode, Result
-from raftproof.engine.partitions import MIN_PARTITION_BYTES, Partition, lacks_time
+from raftproof.engine.case_split import MIN_CASE_BYTES, Case, lacks_time
 from raftproof.model import Kind
 from raftproof.raft.bounds import Bounds
+from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage import DIFFERS
-from raftproof.raft.partitions import RaftCheck
 from raftproof.raft.properties import raft_properties
 from raftproof.raft.properties.availability import AVAILABILITY
 from raftproof.raft.properties.progress import PROGRESS
@@ -26,11 +26,11 @@ from raftproof.tasks import Tasks
 
 
 class Exploration(NamedTuple):
-    """A part of the suite. It checks all safety properties, and those in `also`; it must reach `witnesses`."""
+    """A part of the suite. It checks all safety properties, the reachability properties `must_reach`, and `also`."""
 
     name: str
     bounds: Bounds
-    witnesses: tuple[str, ...] = ()
+    must_reach: tuple[str, ...] = ()
     also: tuple[str, ...] = ()
 
     @property
@@ -81,7 +81,7 @@ SUITE = (
         also=(PROGRESS,),
     ),
     Exploration("availability", Bounds(servers=4, terms=1, entries=0, candidates=S0_LEADS), also=(AVAILABILITY,)),
-    Exploration("torn writes", Bounds(terms=1, entries=0, crashes=1, torn_steps=True)),
+    Exploration("crash points", Bounds(terms=1, entries=0, crashes=1, crash_points=True)),
     Exploration("progress", Bounds(entries=0, candidates={2: 1}), also=(PROGRESS,)),
     Exploration(
         "replication",
@@ -157,7 +157,7 @@ SUITE = (
     ),
     Exploration(
         "snapshots and crashes",
-        Bounds(servers=2, crashes=1, torn_steps=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
+        Bounds(servers=2, crashes=1, crash_points=True, saved_commits=True, compactions=1, candidates=S0_THEN_S1),
     ),
     Exploration("snapshots and progress", Bounds(entries=0, compactions=1, candidates=S0_THEN_S1), also=(PROGRESS,)),
     Exploration(
@@ -223,7 +223,7 @@ SUITE = (
 class Checkable(Protocol):
     """An exploration as plain values, for a worker."""
 
-    def check(self, partition: Partition, **options: Any) -> Result:
+    def check(self, case: Case, **options: Any) -> Result:
         """Explore; `options` are the limits and the workers of `raftproof.check`."""
 
 
@@ -249,7 +249,7 @@ def run_suite(
     tasks: Tasks,
     variant: str | None = None,
     only: Collection[str] = (),
-    mode: Mode = "merging",
+    mode: Mode = "abstraction",
     symmetry: bool = True,
     limits: Limits | None = None,
 ) -> Iterator[tuple[Exploration, Result | None]]:
@@ -261,7 +261,7 @@ def run_suite(
 
     def problem_of(part: Exploration) -> RaftCheck:
         names = [name for name in part.properties if name in only or not only]
-        names += [*part.witnesses, DIFFERS] if must_differ else part.witnesses
+        names += [*part.must_reach, DIFFERS] if must_differ else part.must_reach
         return RaftCheck(part.bounds, variant, tuple(names), mode, symmetry, code_of(variant))
 
     for part, result in run_explorations(suite, tasks, problem_of, limits):
@@ -282,7 +282,7 @@ def run_explorations(
     width = min(tasks.width, len(suite))
     memory = limits.max_memory or default_memory()
     if tasks.shares_memory and memory:
-        width = max(1, min(width, memory // MIN_PARTITION_BYTES))
+        width = max(1, min(width, memory // MIN_CASE_BYTES))
         limits = replace(limits, max_memory=memory // width)
     budget = Budget(replace(limits, max_states=limits.max_states or MAX_STATES), None)
     awaited = set(range(len(suite)))

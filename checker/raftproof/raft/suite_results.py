@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from raftproof.engine import Result
+from raftproof.engine.case_split import combined
 from raftproof.engine.checking import verdict_of
-from raftproof.engine.partitions import combined
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.suite import Exploration
@@ -52,13 +52,13 @@ def collect_results(
         if result and result.counterexample:
             return SuiteResults(by_name, result, exploration.bounds)
     total = combined(list(by_name.values()), reason_for_gaps, time.monotonic() - started, "explorations")
-    return SuiteResults(by_name, replace(total, bounds={}, partitions=1, symmetry=False), None)
+    return SuiteResults(by_name, replace(total, bounds={}, cases=1, symmetry=False), None)
 
 
-def without_difference_witness(result: Result) -> Result:
-    """Return the result of one exploration, without the witness that changed rules differ from Raft's.
+def without_difference_property(result: Result) -> Result:
+    """Return the result of one exploration, without the property that changed rules differ from Raft's.
 
-    One exploration of the suite with that witness is enough, so the others are not vacuous without it.
+    One exploration of the suite with a witness for it is enough, so the others are not vacuous without it.
     """
     properties = tuple(each for each in result.properties if each.name != DIFFERS)
     verdict = verdict_of(result.counterexample, result.complete, properties)

@@ -1,4 +1,4 @@
-"""Raft as a system to explore; its scenario enforces the bounds and records the history."""
+"""Raft as a system to explore; its constraint enforces the bounds and records the history."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from raftimpl.core import types as core
 from raftimpl.core.raft import Raft
 from raftproof.engine.symmetry import Permutation
-from raftproof.model import FORBID, Deliver, Network, NoticingScenario, Prohibition, Step, System
+from raftproof.model import FORBID, Deliver, LabelledConstraint, Network, Prohibition, Step, System
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import (
     Crash,
@@ -50,17 +50,17 @@ def raft_system(bounds: Bounds, variant: type[Raft] = Raft, process: type[RaftPr
         processes=[process(raft, bounds)] * bounds.servers + [process(raft, bounds)] * bounds.spares,
         network=bounds.network,
         lossy=bounds.lossy,
-        scenario=Observer(bounds),
+        constraint=BoundsConstraint(bounds),
         permute=permute_raft if bounds.is_symmetric else None,
-        summarize=summarize,
+        abstraction_key=abstraction_key,
         audit=False,  # it costs time, and this model has tests of its own
     )
 
 
-class ServerSummary(core.Value, frozen=True):
+class AbstractionKey(core.Value, frozen=True):
     """The facts that others rely on: a server's term and log, its votes for others, its logs and reads as a leader.
 
-    Merging mode does not tell servers apart by other fields, such as match_index and commit_index.
+    Abstraction mode does not tell servers apart by other fields, such as match_index and commit_index.
     """
 
     term: int
@@ -71,8 +71,8 @@ class ServerSummary(core.Value, frozen=True):
     """The term, the heartbeat round and the request id of each read that it has started as a leader."""
 
 
-def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
-    """Return the summary of a server after a step, given its summary before."""
+def abstraction_key(before: AbstractionKey | None, node: Node) -> AbstractionKey:
+    """Return the key of a server after a step, given its key before."""
     server = node.server
     term = node.server.current_term
     past_terms = {past.current_term: past for past in before.past_terms} if before else {}
@@ -83,11 +83,11 @@ def summarize(before: ServerSummary | None, node: Node) -> ServerSummary:
     reads = frozenset((term, read.read_round, read.request_id) for read in server.pending_reads)
     if before:
         reads |= before.reads
-    return ServerSummary(term, server.log, tuple(past_terms.values()), reads)
+    return AbstractionKey(term, server.log, tuple(past_terms.values()), reads)
 
 
 def permute_raft(value: Any, permutation: Permutation) -> Any:
-    """Rename the servers in a node, a history, a summary, a message or an input."""
+    """Rename the servers in a node, a history, an abstraction key, a message or an input."""
     if isinstance(value, Node):
         return permute_node(value, permutation)
     if isinstance(value, History):
@@ -99,9 +99,9 @@ def permute_raft(value: Any, permutation: Permutation) -> Any:
                 for each in value.committed
             ),
         )
-    if isinstance(value, ServerSummary):
+    if isinstance(value, AbstractionKey):
         past_terms = tuple(permute_disk(past, permutation) for past in value.past_terms)
-        return ServerSummary(value.term, permute_log(value.log, permutation), past_terms, value.reads)
+        return AbstractionKey(value.term, permute_log(value.log, permutation), past_terms, value.reads)
     return permute_message(value, permutation)
 
 
@@ -173,7 +173,7 @@ class ReadAnswer(core.Value, frozen=True):
     applied: int
 
 
-class Notice(Counts, frozen=True):
+class ActionLabel(Counts, frozen=True):
     """The relevant facts about a step. They do not depend on the history, so they are computed once for each step."""
 
     forbidden: bool = False
@@ -187,13 +187,13 @@ class Notice(Counts, frozen=True):
     answered: tuple[ReadAnswer, ...] = ()
 
 
-NOTHING = Notice()
+NOTHING = ActionLabel()
 
 UNLIMITED = core.LogMessage | core.VoteRequest | core.VoteResponse
 """Messages whose deliveries no bound counts."""
 
 
-class Observer(NoticingScenario):
+class BoundsConstraint(LabelledConstraint):
     """Forbids steps outside the bounds, and records the history."""
 
     def __init__(self, bounds: Bounds) -> None:
@@ -202,7 +202,7 @@ class Observer(NoticingScenario):
         # On a network that is a set, a repeated forward adds nothing; elsewhere it is another message.
         self._counts_forwards = bounds.network is not Network.DUPLICATING
 
-    def notice(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> Notice | None:
+    def label(self, pid: int, before: Node, input: ModelInput | Deliver, step: Step) -> ActionLabel | None:
         """Return the facts about a step that matter to the history; None if it has none."""
         after: Node = step.state  # type: ignore[assignment]
         was = before.server
@@ -216,7 +216,7 @@ class Observer(NoticingScenario):
             return None  # most steps
         command = input.command if isinstance(input, core.ClientRequest) else None
         read = input.request_id if isinstance(input, core.ReadRequest) else None
-        noticed = Notice(
+        label = ActionLabel(
             forbidden=is_forbidden,
             command=command,
             read=read,
@@ -233,7 +233,7 @@ class Observer(NoticingScenario):
             applied=applied,
             answered=answered,
         )
-        return None if noticed == NOTHING else noticed
+        return None if label == NOTHING else label
 
     def _ends_joint(self, before: core.ServerState, step: Step) -> bool:
         """Whether a heartbeat timeout is part of a change, and so not limited: it has appended an entry.
@@ -272,26 +272,26 @@ class Observer(NoticingScenario):
             return (asks or has_next_term) and was.id in members_in(whole(was.log), self.bounds).learners
         return isinstance(input, core.ElectionTimeout)
 
-    def update(self, history: History, noticed: Notice) -> History | Prohibition:
+    def update(self, history: History, label: ActionLabel) -> History | Prohibition:
         """Return the history after a step, FORBID if the step is out of bounds."""
-        counts = {name: getattr(history, name) + getattr(noticed, name) for name in LIMITED_BY}
+        counts = {name: getattr(history, name) + getattr(label, name) for name in LIMITED_BY}
         # Clients send their requests in the order of their numbers: any other order would only rename them.
-        is_next_write = noticed.command in (None, command(history.requests + 1))
-        is_next_read = noticed.read in (None, len(history.reads) + 1)
+        is_next_write = label.command in (None, command(history.requests + 1))
+        is_next_read = label.read in (None, len(history.reads) + 1)
         is_within = all(counts[name] <= getattr(self.bounds, bound) for name, bound in LIMITED_BY.items())
-        if noticed.forbidden or not (is_next_write and is_next_read and is_within):
+        if label.forbidden or not (is_next_write and is_next_read and is_within):
             return FORBID
         elected = history.elected
         committed = history.committed
         reads = history.reads
-        if noticed.read is not None:
-            reads = (*reads, Read(noticed.read, len(committed)))
-        if noticed.elected is not None:
-            elected = tuple(sorted({*elected, noticed.elected}))
-        for applied in noticed.applied:
+        if label.read is not None:
+            reads = (*reads, Read(label.read, len(committed)))
+        if label.elected is not None:
+            elected = tuple(sorted({*elected, label.elected}))
+        for applied in label.applied:
             if applied.index == len(committed) + 1:
                 committed = (*committed, applied.committed)
-        for answer in noticed.answered:
+        for answer in label.answered:
             reads = with_answer(reads, answer)
         return History(**counts, elected=elected, committed=committed, reads=reads)
 

@@ -20,7 +20,7 @@ def describe(result: Result | Simulation, labels: Labels | None = None, *, ghost
     Args:
         result: The result of `check` or `simulate`.
         labels: How to show the processes, states and messages of an own model; by default, as Python does.
-        ghost: Also show the changes of the scenario's ghost.
+        ghost: Also show the changes of the constraint's ghost.
 
     Returns:
         The verdict, the figures, the properties, and the steps of the counterexample if there is one.
@@ -84,7 +84,7 @@ def narration_of(
     from raftproof.raft.system import History
     from raftproof.report.narration.raft import LABELS, RaftNarrator, narrator_without_bounds
 
-    if not isinstance(start.ghost, History):  # Raft's servers in a scenario of one's own
+    if not isinstance(start.ghost, History):  # Raft's servers in a constraint of one's own
         return Narrator(labels=labels or LABELS, ghost=ghost).counterexample(found, source)
     try:
         narrator = RaftNarrator(Bounds.from_dict(dict(result.bounds)), ghost=ghost)

@@ -18,9 +18,9 @@ INITIAL = "peripheries=2"
 def labelled_graph(graph: "nx.MultiDiGraph[int]", labels: Labels) -> "nx.MultiDiGraph[int]":
     """Return a graph of `raftproof.engine.state_graph` with plain attributes.
 
-    Nodes have `process_0`, `process_1` and so on; `network` (the messages in flight); `ghost`, if there is a scenario;
-    `depth`; `initial`; `violating`, and if true, `violates` (the violated properties). Edges have `event`, `pid` and
-    `lost`.
+    Nodes have `process_0`, `process_1` and so on; `network` (the messages in flight); `ghost`, if there is a
+    constraint; `depth`; `initial`; `violating`, and if true, `violates` (the violated properties). Edges have `event`,
+    `pid` and `lost`.
     """
     import networkx as nx  # slow to import
 

@@ -63,9 +63,8 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
     yield from row("warning", result.warning)
     yield from _bounds_row(bounds)
     yield from rows
-    if result.partitions > 1:
-        partitions = f"into {result.partitions:,} partitions"
-        yield from row("divided", f"{partitions}; states and steps are sums, memory is the maximum")
+    if result.cases > 1:
+        yield from row("split", f"into {result.cases:,} cases; states and steps are sums, memory is the maximum")
     yield from row("explored", _explored_text(result))
     if result.stuck:
         yield from row("ends", f"no process can do anything in {counted(result.stuck, 'state')}")
@@ -84,8 +83,8 @@ def _explored_text(result: Result) -> str:
     figures = [f"depth {result.depth}"]
     if result.symmetry and result.all_states:
         figures.append(f"{counted(result.all_states, 'state')} with their permutations")
-    if result.local_tuples is not None:
-        figures.append(f"{counted(result.local_tuples, 'combination')} of process states")
+    if result.local_vectors is not None:
+        figures.append(f"{counted(result.local_vectors, 'vector')} of local states")
     size = f"{counted(result.states, 'state')} ({mode}), {counted(result.transitions, 'transition')}"
     return f"{size},\n{'; '.join(figures)}"
 

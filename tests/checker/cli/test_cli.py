@@ -20,7 +20,7 @@ from raftproof.version import __version__
 from tests.support.marks import thorough
 
 SMALL = ["check", "--servers", "2", "--terms", "1", "--entries", "1", "--crashes", "0"]
-EXACT = ["check", "--servers", "5", "--terms", "3", "--mode", "exact"]
+BFS = ["check", "--servers", "5", "--terms", "3", "--mode", "bfs"]
 BROKEN = ["check", "--mutant", "half-rounded-down", "--terms", "1", "--entries", "0"]
 
 
@@ -197,7 +197,7 @@ def saved(tmp_path: Path, changes: dict[str, Any]) -> str:
         ({"bounds": {"servers": 3}}, "invalid bounds of a Raft model"),
         ({"bounds": {**Bounds().to_dict(), "servers": 3.0}}, "Expected `int`, got `float` - at `$.servers`"),
         ({"bounds": {**Bounds().to_dict(), "servers": True}}, "Expected `int`, got `bool` - at `$.servers`"),
-        ({"bounds": {**Bounds().to_dict(), "torn_steps": "no", "crashes": 1}}, "got `str` - at `$.torn_steps`"),
+        ({"bounds": {**Bounds().to_dict(), "crash_points": "no", "crashes": 1}}, "got `str` - at `$.crash_points`"),
         ({"bounds": {**Bounds().to_dict(), "candidates": {"1": 1.5}}}, "got `float` - at `$.candidates[...]`"),
         ({"property": "World Peace", "error": "x"}, "unknown property 'World Peace'"),
         ({"events": [{"pid": 9, "input": {"type": "ElectionTimeout"}}]}, "an event names server 9"),
@@ -223,8 +223,11 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--servers", "many"], "--servers"),
         (["check", "--mutant", "nonsense"], "unknown mutant 'nonsense': raftproof mutants --list prints all names"),
         (["check", "--property", "Nonsense"], "unknown property 'Nonsense'"),
-        (["check", "--mode", "quick"], "unknown mode 'quick': expected one of covering, exact, merging, reference"),
-        (["check", "--mode", "covering", "--network", "fifo"], "covering mode needs a network"),
+        (
+            ["check", "--mode", "quick"],
+            "unknown mode 'quick': expected one of abstraction, bfs, reference, subsumption",
+        ),
+        (["check", "--mode", "subsumption", "--network", "fifo"], "subsumption mode needs a network"),
         (["check", "--network", "tcp"], "unknown network 'tcp': expected one of duplicating, unordered, fifo"),
         (["check", "--max-memory", "lots"], "expected a size such as 500M or 2G"),
         (["check", "--max-memory", "9" * 400 + "G"], "expected a size such as 500M or 2G"),
@@ -235,14 +238,14 @@ def test_a_counterexample_file_that_is_none(
         (["check", "--cut", "0-0"], "invalid cut 0-0: expected two different servers"),
         (["check", "--no-lossy"], "may always lose messages"),
         (["check", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
-        ([*EXACT, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
-        ([*EXACT, "--graph", "dot"], "invalid --graph dot: expected a name that ends in"),
-        ([*EXACT[:-2], "--graph", "x.dot"], "--graph needs --mode exact, which visits every state and transition"),
+        ([*BFS, "--graph", "x.svg"], "invalid --graph x.svg: expected a name that ends in .graphml, .dot, .gv"),
+        ([*BFS, "--graph", "dot"], "invalid --graph dot: expected a name that ends in"),
+        ([*BFS[:-2], "--graph", "x.dot"], "--graph needs --mode bfs, which visits every state and transition"),
         (["check", "--graph", "x.dot"], "--graph is for one exploration, not for the suite"),
-        ([*EXACT[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
-        ([*EXACT, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),
-        ([*EXACT, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
-        ([*EXACT, "--graph", "x.dot", "--graph-max-states", "0"], "invalid --graph-max-states 0: expected at least 1"),
+        ([*BFS[:-1], "reference", "--graph", "x.dot"], "this is reference mode"),
+        ([*BFS, "--graph", "/proc/none/x.dot"], "cannot write /proc/none/x.dot"),
+        ([*BFS, "--graph", "/dev/null/x.dot"], "cannot write /dev/null/x.dot"),
+        ([*BFS, "--graph", "x.dot", "--graph-max-states", "0"], "invalid --graph-max-states 0: expected at least 1"),
         (["simulate", "--save", "/dev/null/x"], "--save: cannot write to /dev/null/x"),
         (["simulate", "--servers", "10"], "invalid servers 10: expected an integer from 1 to 9"),
         (["simulate", "--terms", "10000"], "invalid terms 10000: expected an integer from 1 to 9999"),
@@ -251,7 +254,7 @@ def test_a_counterexample_file_that_is_none(
         (["simulate", "--walks", "0"], "walks must be a whole number, at least 1, not 0"),
         (["simulate", "--seed", "-1"], "seed must be a whole number, at least 0, not -1"),
         (["simulate", "--seed", "x"], "--seed"),
-        (["simulate", "--crashes", "0", "--torn-steps"], "invalid crashes 0: expected at least 1 with torn steps"),
+        (["simulate", "--crashes", "0", "--crash-points"], "invalid crashes 0: expected at least 1 with crash points"),
         (["simulate", "--mutant", "nonsense"], "unknown mutant 'nonsense'"),
         (["simulate", "--property", "Nonsense"], "unknown property 'Nonsense'"),
         (["simulate", "--max-seconds", "nan"], "max_seconds must be at least 0, not nan"),
@@ -291,9 +294,9 @@ def test_a_bad_request_gets_one_clear_line_and_exit_code_2(
 @pytest.mark.parametrize("ending", ["graphml", "dot", "GV"])
 def test_a_state_graph_in_a_file(ending: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     file = tmp_path / "deep" / f"states.{ending}"
-    code, out, _ = run([*SMALL, "--mode", "exact", "--graph", str(file)], capsys)
+    code, out, _ = run([*SMALL, "--mode", "bfs", "--graph", str(file)], capsys)
     assert code == 0
-    assert "19 states (exact mode, symmetric ones once), 22 transitions" in out
+    assert "19 states (bfs mode, symmetric ones once), 22 transitions" in out
     assert out.endswith(f"\nThe state graph is in {file}: 19 states, 22 transitions.\n")
     written = file.read_text()
     if ending == "graphml":
@@ -310,7 +313,7 @@ def test_a_state_graph_without_symmetry_and_json_alone_on_stdout(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     file = tmp_path / "states.dot"
-    arguments = ["--mode", "exact", "--no-symmetry", "--graph", str(file), "--json", "-"]
+    arguments = ["--mode", "bfs", "--no-symmetry", "--graph", str(file), "--json", "-"]
     document = json.loads(run([*SMALL, *arguments], capsys)[1])
     assert file.read_text().count(" -> ") == document["transitions"] == 42
 
@@ -336,14 +339,14 @@ def test_a_state_graph_that_is_too_large_is_refused_before_a_long_run(
 ) -> None:
     with monkeypatch.context() as patch:
         patch.setattr("raftproof.engine.checking._run", lambda _: pytest.fail("the exploration has begun"))
-        code, out, err = run([*EXACT, "--graph", str(tmp_path / "states.dot")], capsys)
+        code, out, err = run([*BFS, "--graph", str(tmp_path / "states.dot")], capsys)
     assert (code, out) == (2, "")
     assert re.fullmatch(
         r"raftproof: the graph may have 2,000 states, but there are more, [\d,]+ so far: "
         r"allow more with --graph-max-states, or choose smaller bounds\n",
         err,
     )
-    small = [*SMALL, "--mode", "exact", "--graph", str(tmp_path / "states.dot")]
+    small = [*SMALL, "--mode", "bfs", "--graph", str(tmp_path / "states.dot")]
     assert run([*small, "--graph-max-states", "18"], capsys)[0] == 2
     assert run([*small, "--graph-max-states", "19"], capsys)[0] == 0
 

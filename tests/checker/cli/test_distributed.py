@@ -39,7 +39,7 @@ def result(*arguments: str, folder: Path | None = None) -> Any:
 
 
 @pytest.mark.parametrize(
-    "option", ["--partitions=2", pytest.param("--ray=local:2", marks=[NEEDS_RAY, pytest.mark.thorough])]
+    "option", ["--cases=2", pytest.param("--ray=local:2", marks=[NEEDS_RAY, pytest.mark.thorough])]
 )
 def test_the_task_of_a_killed_worker_is_repeated(option: str, tmp_path: Path) -> None:
     (tmp_path / "dying.py").write_text(DYING)
@@ -57,12 +57,12 @@ def test_a_checkpoint_counts_only_for_the_same_rules(tmp_path: Path) -> None:
     for name, verdict in (("vote-only-once", "holds"), ("half-rounded-down", "violated")):
         text = f"from raftproof.raft.rules import variant_named\nRules = variant_named({name!r})"
         (tmp_path / "inner" / "chosen.py").write_text(text)
-        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=partitions", folder=tmp_path)["verdict"] == verdict
+        assert result(*CHECK, "--rules=own:Rules", "--checkpoint=cases", folder=tmp_path)["verdict"] == verdict
 
 
 @pytest.mark.thorough
 def test_a_check_that_is_killed_five_times_ends_with_the_same_result(tmp_path: Path) -> None:
-    check = [*CHECK, "--crashes=2", "--partitions=18"]
+    check = [*CHECK, "--crashes=2", "--cases=18"]
     random = Random()
     for _ in range(5):
         with subprocess.Popen([*PROGRAM, *check, f"--checkpoint={tmp_path}"], stderr=subprocess.PIPE) as process:
@@ -103,7 +103,7 @@ def test_ray_changes_only_the_example_of_a_refutation() -> None:
 
 
 @pytest.mark.parametrize(
-    "option", ["--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--partitions=0", "--checkpoint=/dev/null"]
+    "option", ["--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--cases=0", "--checkpoint=/dev/null"]
 )
 def test_invalid_options(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([*CHECK, option]) == 2

@@ -26,7 +26,7 @@ from raftproof.report.document import counterexample_document
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.steps_text import counterexample_text
 
-MODES = ["reference", "covering"]
+MODES = ["reference", "subsumption"]
 
 
 class Counter:
@@ -60,7 +60,7 @@ def counters(limit: int = 3, processes: int = 2, fails_at: int | None = None) ->
 def test_a_step_that_changes_nothing_is_no_transition(mode: Any) -> None:
     result = check(counters(limit=3), [], mode=mode)
     assert (result.verdict, result.states, result.transitions, result.depth) == ("holds", 16, 24, 6)
-    assert (result.local_states, result.local_tuples) == (4, 16)
+    assert (result.local_states, result.local_vectors) == (4, 16)
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -80,7 +80,7 @@ def test_the_initial_state_can_be_the_violation(mode: Any) -> None:
     assert (result.counterexample.length, len(result.counterexample.states)) == (0, 1)
 
 
-@pytest.mark.parametrize("mode", [*MODES, "exact"])
+@pytest.mark.parametrize("mode", [*MODES, "bfs"])
 @pytest.mark.parametrize("fails_at", [0, 1, 2])
 def test_the_depth_of_a_violation_is_its_length(mode: Any, fails_at: int) -> None:
     result = check(counters(processes=1, fails_at=fails_at), [], mode=mode, max_depth=fails_at + 1)
@@ -97,7 +97,7 @@ def test_a_step_property_sees_steps_that_change_nothing(mode: Any) -> None:
     assert result.counterexample.events[-1].input == "rest"
 
 
-@pytest.mark.parametrize("mode", [*MODES, "exact"])
+@pytest.mark.parametrize("mode", [*MODES, "bfs"])
 def test_a_step_property_may_explain_why_a_step_breaks_it(mode: Any) -> None:
     checked = always_step(
         "Below two",
@@ -191,7 +191,7 @@ def test_recoverable_over_processes() -> None:
 
 
 class Recorder:
-    """A scenario that allows three steps of process 0 and remembers who moved last."""
+    """A constraint that allows three steps of process 0 and remembers who moved last."""
 
     initial = (0, -1)
 
@@ -200,32 +200,32 @@ class Recorder:
         return FORBID if used > 2 else (used, pid)
 
 
-def test_a_scenario_limits_and_remembers() -> None:
-    system = System([Counter(9)] * 2, scenario=Recorder())
+def test_a_constraint_limits_and_remembers() -> None:
+    system = System([Counter(9)] * 2, constraint=Recorder())
     seen = sometimes("Process 1 moved last", lambda states, ghost: ghost[1] == 1, over="cluster")
     within = always("Process 0 stays within its budget", lambda states, ghost: states[0] <= 2, over="cluster")
     # The initial state, and each of 3 * 10 counts with either process as the last one that moved or rested.
     for mode in MODES:
         result = check(system, [seen, within], mode=mode)  # type: ignore[arg-type]
-        assert (result.verdict, result.local_tuples) == ("holds", 61)
+        assert (result.verdict, result.local_vectors) == ("holds", 61)
 
 
 @pytest.mark.parametrize(
     ("arguments", "message"),
     [
-        ({"mode": "quick"}, "unknown mode 'quick': expected one of covering, exact, merging, reference"),
+        ({"mode": "quick"}, "unknown mode 'quick': expected one of abstraction, bfs, reference, subsumption"),
         ({"max_states": 0}, "max_states must be at least 1"),
         ({"max_depth": -1}, "max_depth must be at least 0"),
         ({"workers": 0}, "workers at least 1"),
         ({"properties": [always("A", bool), always("A", bool)]}, "two properties have the same name"),
-        ({"properties": [recoverable("R", bool)]}, "recoverable.*exact"),
-        ({"system": System([Counter(1)], Network.FIFO)}, "covering mode needs.*fifo"),
-        ({"system": System([Counter(1)], Network.UNORDERED)}, "covering mode needs.*unordered"),
+        ({"properties": [recoverable("R", bool)]}, "recoverable.*bfs"),
+        ({"system": System([Counter(1)], Network.FIFO)}, "subsumption mode needs.*fifo"),
+        ({"system": System([Counter(1)], Network.UNORDERED)}, "subsumption mode needs.*unordered"),
     ],
 )
 def test_an_invalid_check_raises_usage_error(arguments: dict[str, Any], message: str) -> None:
     with pytest.raises(UsageError, match=message):
-        check(**{"system": counters(), "properties": [], "mode": "covering", **arguments})
+        check(**{"system": counters(), "properties": [], "mode": "subsumption", **arguments})
 
 
 def test_a_system_that_makes_no_sense_is_refused() -> None:
@@ -272,7 +272,7 @@ def test_a_symmetry_that_is_none_is_refused() -> None:
 
 
 class Picky(Recorder):
-    """Not symmetric: a scenario that counts the steps of process 0 only."""
+    """Not symmetric: a constraint that counts the steps of process 0 only."""
 
 
 class Named(Counter):
@@ -283,8 +283,8 @@ class Named(Counter):
         return Step((state[0], 1))
 
 
-def test_a_scenario_that_is_not_symmetric_is_refused() -> None:
-    system = System([Named(1)] * 3, scenario=Picky(), permute=rename)
+def test_a_constraint_that_is_not_symmetric_is_refused() -> None:
+    system = System([Named(1)] * 3, constraint=Picky(), permute=rename)
     with pytest.raises(ModelError, match="symmetry=False"):
         check(system, [])
 

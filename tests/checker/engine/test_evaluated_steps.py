@@ -1,4 +1,4 @@
-"""Properties are evaluated on every step that the scenario allows, and on no other; their answers are truth values."""
+"""Properties are evaluated on every step that the constraint allows, and on no other; they return truth values."""
 
 from typing import Any
 
@@ -24,13 +24,13 @@ from raftproof import (
     recoverable,
     sometimes,
 )
-from raftproof.engine.covering import search
+from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.model.clients import RecordCalls
 from raftproof.raft import Bounds, raft_system
 from raftproof.report.web.goals import find
 from raftproof.report.web.system_explorer import Explorer
-from tests.support.models.small import Observer, Rules, every_engine, every_mode, is_violated, run
+from tests.support.models.small import FunctionConstraint, Rules, every_engine, every_mode, is_violated, run
 
 MOVER = Rules(0, {0: {"go": Step(1)}})
 TALKER = Rules(Step(0, (Send(0, "secret"),), ("output",)), MOVER.rules)
@@ -83,15 +83,15 @@ def only_steps(ghost: int, pid: int, before: Any, input: Any, step: Step) -> Any
 
 
 @every_engine
-@pytest.mark.parametrize("wrap", [lambda scenario: scenario, RecordCalls])
+@pytest.mark.parametrize("wrap", [lambda constraint: constraint, RecordCalls])
 @pytest.mark.parametrize("permute", [None, lambda value, names: value])
-def test_an_exception_counts_only_if_the_scenario_allows_the_input(
+def test_an_exception_counts_only_if_the_constraint_allows_the_input(
     permute: Any, wrap: Any, engine: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
 
     def raises(process: Rules, observe: Any) -> bool:
-        return is_violated(engine, System([process] * 2, scenario=wrap(Observer(observe)), permute=permute))
+        return is_violated(engine, System([process] * 2, constraint=wrap(FunctionConstraint(observe)), permute=permute))
 
     second_try = Rules(0, {0: {"go": Step(1)}, 1: {"go": ValueError()}})
     assert not raises(second_try, one_try)
@@ -108,7 +108,7 @@ def test_an_exception_that_is_forbidden_at_first_is_found_later(engine: str) -> 
     def after_the_other(ghost: int, pid: int, *_: Any) -> Any:
         return FORBID if pid == 0 and not ghost else 1
 
-    system = System([Rules(0, {0: {"fails": ValueError()}}), MOVER], scenario=Observer(after_the_other))
+    system = System([Rules(0, {0: {"fails": ValueError()}}), MOVER], constraint=FunctionConstraint(after_the_other))
     assert [event.input for event in run(engine, system).counterexample.events] == ["go", "fails"]
 
 
@@ -155,5 +155,5 @@ def test_so_must_goals_triggers_and_unfair(checked: Any) -> None:
 
 @pytest.mark.parametrize("kind", [int, np.bool_])
 def test_values_that_equal_true_or_false_are_truth_values(kind: Any) -> None:
-    assert not is_violated("exact", System([MOVER]), [always("p", lambda state: kind(state < 2))])
-    assert is_violated("exact", System([MOVER]), [always("p", lambda state: kind(state < 1))])
+    assert not is_violated("bfs", System([MOVER]), [always("p", lambda state: kind(state < 2))])
+    assert is_violated("bfs", System([MOVER]), [always("p", lambda state: kind(state < 1))])

@@ -28,9 +28,9 @@ from raftproof import (
 )
 from raftproof.budget import SEARCH_CLOCK, Budget, Limits
 from raftproof.engine import MODES, Mode
-from raftproof.engine.covering import search
 from raftproof.engine.jit.kernel import IS_INTERPRETED
 from raftproof.engine.jit.tiering import ANNOUNCEMENT, Compilation, interpreting
+from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.report import PlainLabels
 from tests.conftest import ROOT, cases
@@ -45,7 +45,7 @@ class Mine:
 
 
 def alone(process: Mine, **options: Any) -> System:
-    return System([process], summarize=lambda before, state: state, **options)
+    return System([process], abstraction_key=lambda before, state: state, **options)
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -87,7 +87,7 @@ def test_an_exception_in_a_step_has_its_file_and_line(mode: Mode) -> None:
     assert location in describe(result)
 
 
-@pytest.mark.parametrize("mode", ["exact", "reference"])
+@pytest.mark.parametrize("mode", ["bfs", "reference"])
 def test_a_misspelt_goal(mode: Mode) -> None:
     result = check(alone(Mine()), [recoverable("Done", lambda state: state == "dnoe")], mode=mode)
     assert describe(result).endswith("At the start: the goal is true in no reachable state: is it misspelt?")
@@ -101,7 +101,7 @@ class CountSteps:
 
 
 def test_a_counterexample_shows_messages_and_on_request_the_ghost() -> None:
-    system = alone(Mine(lambda *_: Step(1, [Send(0, "hi")])), scenario=CountSteps())
+    system = alone(Mine(lambda *_: Step(1, [Send(0, "hi")])), constraint=CountSteps())
     result = check(system, [always("Zero", lambda state: state == 0)])
     with pytest.raises(VerificationError, match=r"1. p0 go \| state: 0 → 1\n +sends 'hi' to p0$"):
         assert_holds(result)
@@ -114,13 +114,13 @@ def test_only_the_changed_items_of_a_mapping_are_shown() -> None:
     assert PlainLabels().changes(before, after) == ["message['b']: 2 → 3", "message['c']: absent → None"]
 
 
-@pytest.mark.parametrize("mode", ["covering", "exact", "reference"])
+@pytest.mark.parametrize("mode", ["subsumption", "bfs", "reference"])
 def test_stuck_states_are_counted(mode: Mode) -> None:
     result = check(alone(Mine(lambda state, input: Step(state or input), inputs=(1, 2, 3))), [], mode=mode)
     assert "no process can do anything in 3 states" in describe(result)
 
 
-@pytest.mark.parametrize("mode", ["exact", "reference"])
+@pytest.mark.parametrize("mode", ["bfs", "reference"])
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 @pytest.mark.parametrize("inputs", [["a"], ["a", "b", "c"]])
 def test_endless_resends_end_the_search(inputs: list[str], network: Network, mode: Mode) -> None:
@@ -129,10 +129,10 @@ def test_endless_resends_end_the_search(inputs: list[str], network: Network, mod
     )
     result = check(alone(process, network=network), [], mode=mode)
     assert result.verdict == "inconclusive"
-    assert "2 combinations of process states, messages still growing: bound your resends" in describe(result)
+    assert "2 vectors of local states, messages still growing: bound your resends" in describe(result)
 
 
-@pytest.mark.parametrize("mode", ["exact", "reference"])
+@pytest.mark.parametrize("mode", ["bfs", "reference"])
 def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> None:
     def split(state: int, input: Deliver) -> Step:
         return Step(0, [Send(0, input.message - 1)] * 2 if input.message > 0 else [])
@@ -142,7 +142,7 @@ def test_a_network_that_grows_long_but_not_for_ever_is_explored(mode: Mode) -> N
 
 
 @pytest.mark.parametrize("limit", [{}, {"max_states": 150}])
-def test_endless_replies_end_a_covering_search(limit: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_replies_end_a_subsumption_search(limit: dict[str, int], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "MAX_ATTEMPTS", 200)
     process = Mine(lambda state, input: Step(0, [Send(0, input.message + 1)]), Step(0, [Send(0, 0)]), ())
     assert ("max_states" if limit else "bound your resends") in check(alone(process), [], **limit).limit
@@ -158,7 +158,7 @@ def test_a_queue_that_grows_without_a_loop() -> None:
     assert "bound your resends" in check(alone(echo, network=Network.FIFO, lossy=False), []).warning
 
 
-@pytest.mark.parametrize("mode", ["covering", "exact", "merging"])
+@pytest.mark.parametrize("mode", ["subsumption", "bfs", "abstraction"])
 @pytest.mark.parametrize("bad", [(1, 1, 0, 0, 1, 0, 0), (0, 0, 1, 1, 0, 0, 1)])
 def test_a_property_may_name_some_of_many_symmetric_processes(bad: tuple[int, ...], mode: Mode) -> None:
     system = replace(alone(Mine()), processes=[Mine()] * 4 + [Mine()] * 3, permute=lambda value, names: value)
@@ -174,10 +174,10 @@ def test_messages_of_the_start_arrive_in_every_engine() -> None:
 
 @settings(max_examples=cases(300))
 @given(st.sampled_from(list(Network)).flatmap(tables.systems), tables.properties(), st.booleans(), st.integers(1, 40))
-def test_the_switch_to_machine_code_changes_no_result(system: System, properties: Any, exact: bool, calls: int) -> None:
+def test_the_switch_to_machine_code_changes_no_result(system: System, properties: Any, bfs: bool, calls: int) -> None:
     def run() -> Any:
-        with patch("raftproof.engine.covering.search.FIRST_GUESS_AT", 3):
-            result = check(system, properties, mode="exact" if exact else None, max_states=100)
+        with patch("raftproof.engine.subsumption.search.FIRST_GUESS_AT", 3):
+            result = check(system, properties, mode="bfs" if bfs else None, max_states=100)
         return replace(result, seconds=0, peak_memory=0)
 
     compiled = run()
@@ -210,13 +210,13 @@ def on_a_new_machine(call: str, cache: Path) -> tuple[str, str]:
     return done.stdout, done.stderr
 
 
-@pytest.mark.parametrize("mode", ["covering", "exact"])
+@pytest.mark.parametrize("mode", ["subsumption", "bfs"])
 def test_a_small_model_needs_no_compiler(mode: Mode, tmp_path: Path) -> None:
     assert on_a_new_machine(f"check(two_phase_commit(2), [], mode={mode!r})", tmp_path) == ("holds False\n", "")
 
 
 @pytest.mark.thorough
 def test_a_large_model_announces_the_compiler_once(tmp_path: Path) -> None:
-    call = "check(two_phase_commit(8), [], mode='exact', symmetry=False)"
+    call = "check(two_phase_commit(8), [], mode='bfs', symmetry=False)"
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", f"raftproof: {ANNOUNCEMENT}\n")
     assert on_a_new_machine(call, tmp_path) == ("holds True\n", "")

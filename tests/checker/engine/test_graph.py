@@ -63,7 +63,7 @@ def graph_within_limit(system: System, properties: list[Property], symmetry: boo
 def test_as_many_nodes_and_edges_as_the_explorer_counts(
     system: System, properties: list[Property], symmetry: bool
 ) -> None:
-    result = check(system, [], mode="exact", symmetry=symmetry, max_states=LIMIT)
+    result = check(system, [], mode="bfs", symmetry=symmetry, max_states=LIMIT)
     graph = graph_within_limit(system, properties, symmetry)
     assert (graph is None) == (result.limit is not None)
     if graph is None:
@@ -188,7 +188,7 @@ class Counting:
 
 def test_a_step_that_raises_is_no_edge_and_marks_its_state() -> None:
     graph = state_graph(System([Counting()]))
-    assert check(System([Counting()]), [], mode="exact").verdict == "violated"
+    assert check(System([Counting()]), [], mode="bfs").verdict == "violated"
     texts = {
         state.processes[0]: violates
         for _, (state, violates) in zip(
@@ -202,7 +202,7 @@ def test_a_step_that_raises_is_no_edge_and_marks_its_state() -> None:
 @pytest.mark.parametrize("symmetry", [False, True])
 def test_too_many_states_are_refused_not_cut_off(symmetry: bool) -> None:
     system = raft_system(Bounds(servers=2, terms=1))
-    states = check(system, [], mode="exact", symmetry=symmetry).states
+    states = check(system, [], mode="bfs", symmetry=symmetry).states
     assert len(state_graph(system, symmetry=symmetry, max_states=states)) == states
     text = rf"^the graph may have {states - 1} states, but there are more, {states} so far: allow more with max_states$"
     with pytest.raises(TooManyStatesError, match=text) as raised:
@@ -435,7 +435,7 @@ def test_messages_in_flight_in_words(network: Network, contents: set[Any], texts
 
 
 def test_different_servers_have_different_texts() -> None:
-    bounds = Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, reads=1, network=Network.FIFO)
+    bounds = Bounds(servers=2, terms=1, entries=1, crashes=1, crash_points=True, reads=1, network=Network.FIFO)
     states = state_graph(raft_system(bounds), max_states=50_000).nodes(data="state")
     servers: set[Any] = {local for _, state in states for local in state.processes}
     servers |= {Node(local.server, DurableState(7)) for local in servers if local.crash_after is None}

@@ -64,8 +64,8 @@ class Receiver:
 SAFE = always("Not exploded", lambda state: state != "exploded")
 
 
-def system(answer: Callable[[str], Any], network: Network, scenario: Any = None) -> System:
-    return System([Sender(), Receiver(answer)], network, lossy=False, scenario=scenario)
+def system(answer: Callable[[str], Any], network: Network, constraint: Any = None) -> System:
+    return System([Sender(), Receiver(answer)], network, lossy=False, constraint=constraint)
 
 
 def ignore(state: str) -> None:
@@ -80,7 +80,7 @@ def defer(state: str) -> Any:
     return DEFER
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact"])
+@pytest.mark.parametrize("mode", ["reference", "bfs"])
 @pytest.mark.parametrize("network", QUEUES_AND_BAGS)
 def test_an_ignored_message_makes_way_for_the_next(network: Network, mode: Mode) -> None:
     result = check(system(ignore, network), [SAFE], mode=mode)
@@ -90,7 +90,7 @@ def test_an_ignored_message_makes_way_for_the_next(network: Network, mode: Mode)
     assert (everything.states, everything.transitions) == (the_same.states, the_same.transitions)
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact"])
+@pytest.mark.parametrize("mode", ["reference", "bfs"])
 def test_a_deferred_message_stays_and_all_behind_it_wait(mode: Mode) -> None:
     result = check(system(defer, Network.FIFO), [SAFE], mode=mode)
     assert (result.verdict, result.states) == ("holds", 3)
@@ -107,7 +107,7 @@ def test_random_walks_and_graphs_agree() -> None:
         assert state_graph(system(answer, Network.FIFO)).number_of_nodes() == states
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact", "covering"])
+@pytest.mark.parametrize("mode", ["reference", "bfs", "subsumption"])
 def test_properties_see_the_delivery_of_an_ignored_message(mode: Mode) -> None:
     checked = always_step("Never hello", lambda before, input, step: input != Deliver(0, "hello"))
     assert check(system(ignore, Network.DUPLICATING), [checked], mode=mode).verdict == "violated"
@@ -126,8 +126,8 @@ class Without:
         return FORBID if input == Deliver(0, self.message) else ghost
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact"])
-def test_a_scenario_that_forbids_a_delivery_excludes_all_that_needs_it(mode: Mode) -> None:
+@pytest.mark.parametrize("mode", ["reference", "bfs"])
+def test_a_constraint_that_forbids_a_delivery_excludes_all_that_needs_it(mode: Mode) -> None:
     """A queue delivers nothing behind a forbidden `hello`, so no allowed behaviour explodes."""
     queue = system(ignore, Network.FIFO, Without("hello"))
     bag = system(ignore, Network.UNORDERED, Without("hello"))
@@ -145,7 +145,7 @@ class ForgottenReturn:
         return FORBID if input == "never" else None
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact", "covering"])
-def test_a_scenario_without_a_return_forbids_nothing(mode: Mode) -> None:
-    with pytest.raises(ModelError, match="the scenario returned None"):
+@pytest.mark.parametrize("mode", ["reference", "bfs", "subsumption"])
+def test_a_constraint_without_a_return_forbids_nothing(mode: Mode) -> None:
+    with pytest.raises(ModelError, match="the constraint returned None"):
         check(system(ignore, Network.DUPLICATING, ForgottenReturn()), [], mode=mode)

@@ -199,7 +199,7 @@ class Moves:
         return Step(input[1])
 
 
-@pytest.mark.parametrize("mode", ["exact", "reference"])
+@pytest.mark.parametrize("mode", ["bfs", "reference"])
 @pytest.mark.parametrize(
     ("processes", "checked", "shown"),
     [
@@ -243,7 +243,7 @@ WAKES = [
 ]
 
 
-@pytest.mark.parametrize("mode", ["exact", "reference"])
+@pytest.mark.parametrize("mode", ["bfs", "reference"])
 @pytest.mark.parametrize("checked", WAKES)
 def test_progress_does_not_rely_on_a_duplicate(checked: Any, mode: Any) -> None:
     def result_of(boss: dict[str, Any], sleeper: dict[str, Any]) -> Any:
@@ -299,6 +299,6 @@ def test_a_limit_after_the_search_of_states_is_no_proof(monkeypatch: pytest.Monk
 
 
 @pytest.mark.parametrize("checked", RING_PROPERTIES.values())
-def test_covering_mode_refuses(checked: Any) -> None:
-    with pytest.raises(UsageError, match='use mode="exact"'):
-        check(System([Moves()]), [checked], mode="covering")
+def test_subsumption_mode_refuses(checked: Any) -> None:
+    with pytest.raises(UsageError, match='use mode="bfs"'):
+        check(System([Moves()]), [checked], mode="subsumption")

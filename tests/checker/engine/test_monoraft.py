@@ -24,11 +24,11 @@ def test_reference_mode_has_the_counts_of_tlc(restarts: bool, generated: int, di
 @pytest.mark.thorough
 @pytest.mark.parametrize("restarts", [False, True])
 @pytest.mark.parametrize("symmetry", [False, True])
-def test_covering_mode_meets_the_same_combinations_of_servers(restarts: bool, symmetry: bool) -> None:
+def test_subsumption_mode_meets_the_same_vectors_of_servers(restarts: bool, symmetry: bool) -> None:
     system = monoraft(restarts=restarts)
     reference = check(system, [], mode="reference")
-    covering = check(system, [], mode="covering", symmetry=symmetry)
-    assert covering.complete
-    assert covering.symmetry is symmetry
-    assert covering.local_tuples == reference.local_tuples
-    assert covering.states < reference.states
+    subsumption = check(system, [], mode="subsumption", symmetry=symmetry)
+    assert subsumption.complete
+    assert subsumption.symmetry is symmetry
+    assert subsumption.local_vectors == reference.local_vectors
+    assert subsumption.states < reference.states

@@ -7,7 +7,7 @@ import pytest
 from raftproof import FORBID, Deliver, Send, Step, System, always, always_step, check, sometimes
 from raftproof.errors import ModelError
 
-MODES = ["reference", "covering"]
+MODES = ["reference", "subsumption"]
 
 
 class Lamp(NamedTuple):
@@ -58,7 +58,7 @@ def rename(value: Any, permutation: tuple[int, ...]) -> Any:
 
 def test_messages_of_a_renamed_network_are_delivered() -> None:
     """A stabiliser may rename a kept network to one whose messages were never looked at in that configuration."""
-    system = System([Lamps()] * 3, scenario=Twice(), permute=rename)
+    system = System([Lamps()] * 3, constraint=Twice(), permute=rename)
     checked = always("never all out", lambda s, g: any(x.on for x in s) or (g.ons, g.offs) != (2, 2), over="cluster")
     results = [
         check(system, [checked], mode="reference"),
@@ -67,7 +67,7 @@ def test_messages_of_a_renamed_network_are_delivered() -> None:
     ]
     assert [result.verdict for result in results] == ["violated"] * 3
     tuples = [check(system, [], mode="reference"), check(system, []), check(system, [], symmetry=False)]
-    assert len({result.local_tuples for result in tuples}) == 1
+    assert len({result.local_vectors for result in tuples}) == 1
 
 
 class Names(NamedTuple):
@@ -126,7 +126,7 @@ def test_a_predicate_may_tell_the_processes_apart(processes: int, pid: int) -> N
         assert result.counterexample is not None
         assert result.counterexample.length == 2
     # Only one process ever moves, so no permutation of its second step is ever executed itself.
-    system = System([Counter()] * processes, scenario=OnlyOne(), permute=rename_names)
+    system = System([Counter()] * processes, constraint=OnlyOne(), permute=rename_names)
     checked = always_step("a step", lambda before, input, step: (before.pid, before.at) != (pid, 1))
     assert check(system, [checked]).verdict == "violated"
     seen = sometimes("a step", lambda before, input, step: (before.pid, before.at) == (pid, 1), over="step")
@@ -174,7 +174,7 @@ def test_a_delivery_is_no_tuple(mode: Any) -> None:
 
 
 class Watcher:
-    """A scenario that forbids nothing and whose ghost is as it is given."""
+    """A constraint that forbids nothing and whose ghost is as it is given."""
 
     def __init__(self, initial: Any) -> None:
         self.initial = initial
@@ -187,10 +187,10 @@ class Watcher:
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_scenario_counts_even_if_it_is_falsy_and_its_ghost_cannot_be_none(mode: Any) -> None:
+def test_a_constraint_counts_even_if_it_is_falsy_and_its_ghost_cannot_be_none(mode: Any) -> None:
     with pytest.raises(ModelError, match="ghost cannot be None"):
-        System([Counter()], scenario=Watcher(None))
-    result = check(System([Counter()], scenario=Watcher(())), [], mode=mode)
+        System([Counter()], constraint=Watcher(None))
+    result = check(System([Counter()], constraint=Watcher(())), [], mode=mode)
     assert (result.verdict, result.states) == ("holds", 2)
 
 
@@ -237,16 +237,16 @@ class Limited:
 
 def test_wide_antichains_are_kept_whole() -> None:
     """After 3 of 6 messages there are 20 maximal networks for one configuration; each leads somewhere else."""
-    system = System([Sender()] * 2, scenario=Limited(3))
+    system = System([Sender()] * 2, constraint=Limited(3))
     reference = check(system, [], mode="reference")
-    covering = check(system, [])
-    assert covering.local_tuples == reference.local_tuples
-    assert covering.states >= 20
+    subsumption = check(system, [])
+    assert subsumption.local_vectors == reference.local_vectors
+    assert subsumption.states >= 20
     for wanted in (frozenset({0, 1, 2}), frozenset({3, 4, 5}), frozenset({0, 2, 4})):
         assert check(system, [sometimes("gets them", wanted.__eq__)]).verdict == "holds"
 
 
-@pytest.mark.parametrize("mode", [*MODES, "exact"])
+@pytest.mark.parametrize("mode", [*MODES, "bfs"])
 @pytest.mark.parametrize(
     "predicate",
     [
@@ -277,7 +277,7 @@ class Mover:
         return Step((state[0], {"a": "b", "b": "c"}[state[1]]))
 
 
-@pytest.mark.parametrize("mode", [*MODES, "exact"])
+@pytest.mark.parametrize("mode", [*MODES, "bfs"])
 @pytest.mark.parametrize("pid", range(3))
 def test_a_property_that_is_wrongly_declared_symmetric_is_still_judged(pid: int, mode: Any) -> None:
     """Only one of three equivalent steps is explored; the predicate is false for another one."""
@@ -285,6 +285,6 @@ def test_a_property_that_is_wrongly_declared_symmetric_is_still_judged(pid: int,
     def permute(value: Any, permutation: tuple[int, ...]) -> Any:
         return (permutation[value[0]], value[1]) if isinstance(value, tuple) else value
 
-    system = System([Mover()] * 3, scenario=Limited(2), permute=permute)
+    system = System([Mover()] * 3, constraint=Limited(2), permute=permute)
     checked = always_step("never leaves b", lambda before, input, step: before != (pid, "b"), symmetric=True)
     assert check(system, [checked], mode=mode).verdict == "violated"

@@ -7,8 +7,8 @@ from raftproof import Network, check
 from raftproof.engine import Mode
 from tests.support.models import token_ring as ring
 
-EVERY_STATE: list[Mode] = ["reference", "exact"]
-MODES: list[Mode] = [*EVERY_STATE, "covering"]
+EVERY_STATE: list[Mode] = ["reference", "bfs"]
+MODES: list[Mode] = [*EVERY_STATE, "subsumption"]
 
 
 @pytest.mark.parametrize("mode", EVERY_STATE)

@@ -77,8 +77,8 @@ class NoSecondCell:
         return FORBID if pid == 1 else ghost
 
 
-def verdict(reader: Client, scenario: Any) -> str:
-    system = System([Cell(), Cell(), Client((0, "write", 1)), reader], Network.UNORDERED, scenario=scenario)
+def verdict(reader: Client, constraint: Any) -> str:
+    system = System([Cell(), Cell(), Client((0, "write", 1)), reader], Network.UNORDERED, constraint=constraint)
     return check(system, [linearizable(Register()), answered("read")]).verdict
 
 
@@ -90,13 +90,13 @@ def test_a_read_that_begins_after_a_write_must_see_it() -> None:
 
 
 def test_mistakes_are_named() -> None:
-    with pytest.raises(ModelError, match="scenario=RecordCalls"):
+    with pytest.raises(ModelError, match="constraint=RecordCalls"):
         verdict(Client((1, "read")), None)
     with pytest.raises(ModelError, match="no function 'get': expected cas, read, write"):
         verdict(Client((0, "get")), RecordCalls())
     with pytest.raises(ModelError, match="for a key, give None"):
         verdict(Client((0, "read", "k")), RecordCalls())
-    assert check(System([Cell()], scenario=RecordCalls()), [linearizable(Register())]).verdict == "vacuous"
+    assert check(System([Cell()], constraint=RecordCalls()), [linearizable(Register())]).verdict == "vacuous"
     with pytest.raises(ModelError, match="without an open operation"):
         with_output((), 0, Return())
 
@@ -141,7 +141,7 @@ class Scripted(Cell):
 
 def verdict_of_session(name: str, session: list[tuple[Any, Any]]) -> str:
     client = Client(*[(0, *operation) for operation, _ in session])
-    system = System([Scripted([result for _, result in session]), client], scenario=RecordCalls())
+    system = System([Scripted([result for _, result in session]), client], constraint=RecordCalls())
     return check(system, [linearizable(MODELS[name](""))]).verdict
 
 

@@ -11,11 +11,11 @@ from typing import Any, NamedTuple
 import pytest
 from msgspec import Struct
 
-from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, check
-from raftproof.engine.covering import search
+from raftproof import FORBID, Deliver, LabelledConstraint, Send, Step, System, always, always_step, check
+from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
 from raftproof.model.equality import is_identical
-from tests.support.models.small import Observer, Rules, every_engine, is_violated, run
+from tests.support.models.small import FunctionConstraint, Rules, every_engine, is_violated, run
 
 
 class Candidate(NamedTuple):
@@ -146,8 +146,8 @@ def test_equal_states_are_refused(pair: tuple[Any, Any], engine: str) -> None:
 def test_a_change_that_only_the_hash_shows_is_refused(engine: str) -> None:
     start = HashedProposal("A")
     assert_refused("states", engine, System([Rules(start, {start: {"go": Step(HashedProposal("B"))}})]))
-    scenario = Observer(lambda *_: HashedProposal("B"), start)
-    assert_refused("ghosts", engine, System([CHOOSER], scenario=scenario))
+    constraint = FunctionConstraint(lambda *_: HashedProposal("B"), start)
+    assert_refused("ghosts", engine, System([CHOOSER], constraint=constraint))
 
 
 @every_engine
@@ -164,14 +164,14 @@ def test_equal_messages_inputs_and_ghosts_are_refused(pair: tuple[Any, Any], eng
             return None
 
     assert_refused("inputs", engine, System([EqualInputs(0, {})]))
-    scenario = Observer(lambda ghost, pid, before, input, step: pair[step.state], "none")
-    assert_refused("ghosts", engine, System([CHOOSER], scenario=scenario))
+    constraint = FunctionConstraint(lambda ghost, pid, before, input, step: pair[step.state], "none")
+    assert_refused("ghosts", engine, System([CHOOSER], constraint=constraint))
 
 
 @every_engine
 @every_pair
 def test_equal_views_are_told_apart(pair: tuple[Any, Any], engine: str) -> None:
-    system = System([Rules(0, {0: {"go": Step(1)}})] * 2, scenario=Observer(lambda *_: 1))
+    system = System([Rules(0, {0: {"go": Step(1)}})] * 2, constraint=FunctionConstraint(lambda *_: 1))
     second = pair[1]
     for checked in (
         always("one at most", lambda a, b: not (a is second and b is second), "pair", view=pair.__getitem__),
@@ -182,24 +182,24 @@ def test_equal_views_are_told_apart(pair: tuple[Any, Any], engine: str) -> None:
 
 @every_engine
 @some_pairs
-def test_equal_notices_outputs_and_summaries_hide_no_violation(pair: tuple[Any, Any], engine: str) -> None:
-    class Second(NoticingScenario):
+def test_equal_labels_outputs_and_summaries_hide_no_violation(pair: tuple[Any, Any], engine: str) -> None:
+    class Second(LabelledConstraint):
         initial = "not seen"
 
-        def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
+        def label(self, pid: int, before: Any, input: Any, step: Step) -> Any:
             return step.outputs
 
-        def update(self, ghost: Any, notice: Any) -> Any:
-            return "seen" if notice[0] is pair[1] else ghost
+        def update(self, ghost: Any, label: Any) -> Any:
+            return "seen" if label[0] is pair[1] else ghost
 
     process = Rules(0, {0: {"first": Step(1, (), pair[:1]), "second": Step(1, (), pair[1:])}})
-    system = System([process], scenario=Second(), summarize=lambda _, state: pair[state])
+    system = System([process], constraint=Second(), abstraction_key=lambda _, state: pair[state])
     assert is_violated(engine, system, [always("ghost", lambda _, ghost: ghost != "seen", "cluster")])
     assert is_violated(engine, system, [always_step("output", lambda _, __, step: step.outputs[0] is not pair[1])])
 
 
 @pytest.mark.parametrize("results", [(Step(1), Step(True)), (Step(0), Step(False))])
-def test_covering_mode_does_not_take_one_message_for_another(results: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_subsumption_mode_does_not_take_one_message_for_another(results: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
     sender = Rules(
         "new",
@@ -208,7 +208,7 @@ def test_covering_mode_does_not_take_one_message_for_another(results: Any, monke
             "late": {"b": Step("done", (Send(1, "b"),))},
         },
     )
-    assert_refused("states", "covering", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
+    assert_refused("states", "subsumption", System([sender, Rules(0, {0: {"!a": results[0], "!b": results[1]}})]))
 
 
 def test_a_permute_that_changes_a_type_is_refused() -> None:
@@ -238,6 +238,6 @@ def test_values_that_are_never_compared_may_be_equal(engine: str) -> None:
         return crashes if crashes <= 1 else FORBID
 
     counter = Rules(0, {0: {"!1.0": Step(1, (Send(0, True),))}})
-    system = System([Lamp(), counter], scenario=Observer(one_crash))
+    system = System([Lamp(), counter], constraint=FunctionConstraint(one_crash))
     assert not is_violated(engine, system, [always("types", lambda s, _: list(map(type, s)) == [bool, int], "cluster")])
     assert is_violated(engine, system, [always("not the number", lambda state: repr(state) != "1")])

@@ -16,15 +16,15 @@ from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
 from raftproof.raft import SAFETY, Bounds, raft_properties, raft_system, safety
 from raftproof.raft.bounds import ALWAYS_SAVED
-from raftproof.raft.properties.witnesses import WITNESSES
+from raftproof.raft.properties.reachability import REACHABILITY
 from raftproof.raft.system import permute_raft
 from tests.conftest import cases
 
 ALL_THREE = Bounds(servers=2, terms=2, entries=0, compactions=1, transfers=1, quorum_timeouts=1)
 
 COUNTS: list[tuple[Bounds, int, int, int, int, int]] = [
-    # bounds; states and transitions in reference mode; combinations of servers and history in every mode;
-    # states kept in covering mode, with and without symmetry
+    # bounds; states and transitions in reference mode; vectors of servers and history in every mode;
+    # states kept in subsumption mode, with and without symmetry
     (Bounds(servers=1, terms=1), 3, 2, 3, 3, 3),
     (Bounds(servers=2, terms=1), 36, 42, 28, 15, 28),
     (Bounds(servers=2, terms=2), 1_228, 3_044, 189, 132, 191),
@@ -60,13 +60,13 @@ def test_pinned_counts(row: tuple[Bounds, int, int, int, int, int]) -> None:
     bounds, states, transitions, tuples, symmetric, kept = row
     reference = check(raft_system(bounds), safety(bounds), mode="reference")
     assert (reference.verdict, reference.complete) == ("holds", True)
-    assert (reference.states, reference.transitions, reference.local_tuples) == (states, transitions, tuples)
+    assert (reference.states, reference.transitions, reference.local_vectors) == (states, transitions, tuples)
     for symmetry in (True, False):
-        exact = check(raft_system(bounds), safety(bounds), mode="exact", symmetry=symmetry)
-        assert (exact.verdict, exact.all_states, exact.local_tuples) == ("holds", states, tuples)
+        bfs = check(raft_system(bounds), safety(bounds), mode="bfs", symmetry=symmetry)
+        assert (bfs.verdict, bfs.all_states, bfs.local_vectors) == ("holds", states, tuples)
     for symmetry, count in ((True, symmetric), (False, kept)):
-        covering = check(raft_system(bounds), safety(bounds), mode="covering", symmetry=symmetry)
-        assert (covering.verdict, covering.local_tuples, covering.states) == ("holds", tuples, count)
+        subsumption = check(raft_system(bounds), safety(bounds), mode="subsumption", symmetry=symmetry)
+        assert (subsumption.verdict, subsumption.local_vectors, subsumption.states) == ("holds", tuples, count)
 
 
 def test_leadership_is_not_transferred_to_learners() -> None:
@@ -79,19 +79,19 @@ def test_leadership_is_not_transferred_to_learners() -> None:
     [
         longer_if(True, Bounds(servers=3, terms=2, entries=0, crashes=1)),
         longer_if(True, Bounds(servers=3, terms=1, entries=1, reads=1)),
-        Bounds(servers=2, terms=2, entries=1, crashes=1, torn_steps=True),
+        Bounds(servers=2, terms=2, entries=1, crashes=1, crash_points=True),
         longer_if(True, Bounds(servers=4, terms=1, entries=0)),
         longer_if(True, Bounds(servers=2, terms=2, entries=1, reads=1, forwarding=True)),
         Bounds(servers=3, terms=1, entries=0, heartbeats=1),
         longer_if(True, Bounds(servers=3, terms=2, entries=0, compactions=1, transfers=1, quorum_timeouts=1)),
         longer_if(True, Bounds(servers=3, terms=1, entries=1, crashes=1, compactions=1)),
-        longer_if(True, Bounds(servers=2, terms=2, entries=1, crashes=1, compactions=1, torn_steps=True)),
+        longer_if(True, Bounds(servers=2, terms=2, entries=1, crashes=1, compactions=1, crash_points=True)),
         longer_if(True, Bounds(servers=2, terms=2, entries=1, reads=1, compactions=1, transfers=1, forwarding=True)),
         Bounds(servers=2, terms=1, entries=1, reads=1, compactions=1, transfers=1, forwarding=True),
     ],
     ids=lambda bounds: bounds.in_words()[:60],
 )
-def test_every_property_holds_and_every_witness_is_found(bounds: Bounds) -> None:
+def test_every_property_holds_and_every_situation_is_reached(bounds: Bounds) -> None:
     result = check(raft_system(bounds), raft_properties(bounds))
     assert_holds(result)
     names = {checked.name for checked in result.properties}
@@ -102,14 +102,14 @@ def test_every_property_holds_and_every_witness_is_found(bounds: Bounds) -> None
 @pytest.mark.parametrize("lossy", [True, False])
 def test_other_networks(network: Network, lossy: bool) -> None:
     bounds = Bounds(servers=2, terms=2, entries=1, network=network, lossy=lossy)
-    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="exact"))
+    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
     bounds = replace(ALL_THREE, network=network, lossy=lossy)
-    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="exact"))
+    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
     bounds = Bounds(servers=2, terms=1, entries=1, forwarding=True, network=network, lossy=lossy)
-    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="exact"))
+    assert_holds(check(raft_system(bounds), raft_properties(bounds), mode="bfs"))
 
 
-WITNESSED = [
+SITUATION_BOUNDS = [
     Bounds(servers=servers, terms=terms, entries=entries, crashes=crashes, reads=reads)
     for servers in (1, 2)
     for terms in (1, 2)
@@ -133,18 +133,18 @@ WITNESSED = [
 ]
 
 
-def test_every_witness_is_expected_somewhere() -> None:
-    assert all(any(witness.possible(bounds) for bounds in WITNESSED) for witness in WITNESSES)
+def test_every_reachability_property_is_expected_somewhere() -> None:
+    assert all(any(each.possible(bounds) for bounds in SITUATION_BOUNDS) for each in REACHABILITY)
 
 
 @pytest.mark.parametrize(
     "bounds",
-    [longer_if(bounds.servers * bounds.terms > 2, bounds) for bounds in WITNESSED],
+    [longer_if(bounds.servers * bounds.terms > 2, bounds) for bounds in SITUATION_BOUNDS],
     ids=lambda bounds: bounds.in_words()[:90],
 )
-def test_witnesses_are_found_where_they_are_expected(bounds: Bounds) -> None:
-    mode: Any = "covering" if bounds.network is Network.DUPLICATING else "exact"
-    possible = [witness.property for witness in WITNESSES if witness.possible(bounds)]
+def test_situations_are_reached_where_they_are_expected(bounds: Bounds) -> None:
+    mode: Any = "subsumption" if bounds.network is Network.DUPLICATING else "bfs"
+    possible = [each.property for each in REACHABILITY if each.possible(bounds)]
     assert_holds(check(raft_system(bounds), possible, mode=mode))
 
 
@@ -172,7 +172,7 @@ def test_only_candidates_start_elections() -> None:
         ({"entries": -1}, "invalid entries -1: expected an integer from 0"),
         ({"batch": 0}, "invalid batch 0: expected an integer from 1"),
         ({"candidates": {1: 3}}, "invalid server 3 in candidates or cut: expected 0 to 2"),
-        ({"torn_steps": True}, "invalid crashes 0: expected at least 1 with torn steps"),
+        ({"crash_points": True}, "invalid crashes 0: expected at least 1 with crash points"),
         ({"cut": ((0, 5),)}, "invalid server 5"),
         ({"pre_vote": 1}, "invalid pre_vote 1: expected true or false"),
     ],
@@ -187,9 +187,11 @@ def test_one_byte_is_singular() -> None:
 
 
 def test_bounds_survive_json() -> None:
-    bounds = Bounds(servers=5, network=Network.FIFO, candidates={2: 1}, cut=((0, 1),), crashes=1, torn_steps=True)
+    bounds = Bounds(servers=5, network=Network.FIFO, candidates={2: 1}, cut=((0, 1),), crashes=1, crash_points=True)
     assert Bounds.from_dict(bounds.to_dict()) == bounds
     before_changes = {name: bound for name, bound in bounds.to_dict().items() if name in ALWAYS_SAVED}
+    assert Bounds.from_dict(before_changes) == bounds
+    before_changes["torn_steps"] = before_changes.pop("crash_points")
     assert Bounds.from_dict(before_changes) == bounds
     for broken in ({}, {**bounds.to_dict(), "network": "tcp"}, {**bounds.to_dict(), "colour": "red"}):
         with pytest.raises(UsageError, match="invalid bounds of a Raft model"):
@@ -235,8 +237,8 @@ def test_random_schedules_on_five_servers_keep_every_property(choices: list[int]
 @given(st.lists(st.integers(0, 10**6), min_size=30, max_size=60), st.sampled_from(list(permutations(range(5)))[1:]))
 def test_the_model_treats_all_servers_alike(choices: list[int], p: tuple[int, ...]) -> None:
     system = raft_system(FIVE)
-    assert system.scenario is not None
-    observer = system.scenario
+    assert system.constraint is not None
+    constraint = system.constraint
 
     def visit(before: Any, successor: Any) -> None:
         pid, given_, _ = successor.event
@@ -246,7 +248,7 @@ def test_the_model_treats_all_servers_alike(choices: list[int], p: tuple[int, ..
         step = system.processes[p[pid]].step(node, renamed)
         assert step is not None
         assert step.state == permute_raft(successor.step.state, p)
-        ghost = observer.observe(permute_raft(before.ghost, p), p[pid], node, renamed, step)
+        ghost = constraint.observe(permute_raft(before.ghost, p), p[pid], node, renamed, step)
         assert ghost == permute_raft(successor.state.ghost, p)
 
     walk(FIVE, choices, visit)

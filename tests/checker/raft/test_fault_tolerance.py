@@ -22,8 +22,8 @@ from raftproof.budget import Budget
 from raftproof.cli.fault_tolerance.report import example_lines, verdict_of, wrong_cells
 from raftproof.cli.main import main
 from raftproof.engine import Counterexample
-from raftproof.engine.covering.search import CoveringSearch
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.model import Deliver
 from raftproof.raft import Bounds, raft_system
 from raftproof.raft.fault_tolerance import FailureTable, explore_failures, runs_with_changes
@@ -167,7 +167,7 @@ def test_pre_vote_does_not_make_servers_refuse_each_other_for_ever(variant: type
 def test_messages_in_flight_are_lost() -> None:
     """Where a leader commits alone, a single survivor goes on only if it leads: the votes of the others are lost."""
     table = explore_failures(3, OneCommits, runs=SMALL)
-    run = CoveringSearch(raft_system(SMALL[3], OneCommits), (), SearchOptions())
+    run = SubsumptionSearch(raft_system(SMALL[3], OneCommits), (), SearchOptions())
     run.run()
     reached = {processes for processes, _ in run.configurations()}
     roles = [node.server.role for nodes in reached for node in nodes]  # type: ignore[attr-defined]
@@ -179,7 +179,7 @@ def test_messages_in_flight_are_lost() -> None:
 
 
 def situations(bounds: Bounds, variant: type[Raft] = Raft) -> Iterator[Situation]:
-    run = CoveringSearch(raft_system(bounds, variant), (), SearchOptions())
+    run = SubsumptionSearch(raft_system(bounds, variant), (), SearchOptions())
     run.run()
     reached: Any = dict.fromkeys(processes for processes, _ in run.configurations())
     for failures in range(bounds.servers + 1):
@@ -222,7 +222,7 @@ def test_every_yes_is_a_behaviour_of_the_core() -> None:
 @pytest.mark.parametrize("variant", [Raft, OneCommits, AllElect, CountOldVotes])
 @pytest.mark.parametrize("bounds", [SMALL[2], SMALL[3]], ids=["2", "3"])
 def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raft]) -> None:
-    """Each situation by itself, explored by mode covering: the goal is a property that must be violated."""
+    """Each situation by itself, explored by mode subsumption: the goal is a property that must be violated."""
     process = Survivor(bounds.raft(variant), bounds)
 
     class From(Survivor):
@@ -233,7 +233,7 @@ def test_another_engine_gives_the_same_answers(bounds: Bounds, variant: type[Raf
     continuations = Continuations(bounds, variant, lambda: None)
     for situation in list(situations(bounds, variant))[::9]:
         processes = [From(process.raft, bounds)] * bounds.servers
-        result = check(System(processes, scenario=OneNewWrite()), [goal], symmetry=False)
+        result = check(System(processes, constraint=OneNewWrite()), [goal], symmetry=False)
         assert result.complete or result.verdict == "violated"
         assert (continuations.search(situation) is not None) == (result.verdict == "violated"), situation
 
@@ -269,7 +269,7 @@ def test_without_time_nothing_is_known() -> None:
 
 
 def test_a_run_that_is_cut_short_is_no_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(CoveringSearch, "run", lambda run: setattr(run, "limit", "max_seconds=1"))
+    monkeypatch.setattr(SubsumptionSearch, "run", lambda run: setattr(run, "limit", "max_seconds=1"))
     table = explore_failures(3, runs=SMALL)
     assert (table.rows, table.limit, verdict_of(table)) == ((), "max_seconds=1", "inconclusive")
 

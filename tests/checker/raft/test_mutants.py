@@ -109,10 +109,10 @@ SHORTEST = {
     "lost-snapshot-is-never-repeated": 7,
     "heartbeat-ends-no-probe": 3,
 }
-"""Exact mode's counterexamples, which are shortest. Covering mode's may be longer by a fifth at most.
+"""BFS mode's counterexamples, which are shortest. Subsumption mode's may be longer by a fifth at most.
 
 Those of change-before-own-commit, snapshot-keeps-old-members, snapshot-drops-suffix and late-heartbeat-confirms are
-covering mode's: exact mode was not tried.
+subsumption mode's: bfs mode was not tried.
 """
 
 LONG = {
@@ -121,7 +121,7 @@ LONG = {
     "snapshot-has-uncommitted-members", "snapshot-keeps-old-members", "count-learners", "snapshot-keeps-conflict",
     "learner-confirms-leader", "learner-never-campaigns",
 }  # fmt: skip
-"""Where exact mode visits more than a hundred thousand states."""
+"""Where bfs mode visits more than a hundred thousand states."""
 
 SLOW = {
     "change-before-own-commit", "count-learners", "members-from-file", "snapshot-has-uncommitted-members",
@@ -170,9 +170,9 @@ def test_a_harmful_mutant_is_caught_and_its_counterexample_is_short_and_replays(
     thorough_except([mutant for mutant in HARMFUL if mutant.name not in LONG], "count-old-votes", key=name_of),
     ids=name_of,
 )
-def test_exact_mode_finds_the_shortest(mutant: Mutant) -> None:
+def test_bfs_mode_finds_the_shortest(mutant: Mutant) -> None:
     chosen = [property_named(mutant.violates, mutant.bounds, mutant.variant)]
-    found = check(raft_system(mutant.bounds, mutant.variant), chosen, mode="exact").counterexample
+    found = check(raft_system(mutant.bounds, mutant.variant), chosen, mode="bfs").counterexample
     assert found is not None
     assert (found.violated, found.length) == (mutant.violates, SHORTEST[mutant.name])
 
@@ -220,8 +220,8 @@ class PersistVoteMuchLater(Raft):
         (PersistVoteMuchLater, 3, "Election Safety"),
     ],
 )
-def test_a_step_is_torn_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:
-    bounds = Bounds(servers=servers, terms=1, entries=0, crashes=1, torn_steps=True)
+def test_a_step_has_a_crash_point_wherever_it_matters(variant: type[Raft], servers: int, name: str) -> None:
+    bounds = Bounds(servers=servers, terms=1, entries=0, crashes=1, crash_points=True)
     chosen = [checked for checked in safety(bounds) if checked.name == name]
     assert check(raft_system(bounds, variant), chosen).verdict == "violated"
     whole = Bounds(servers=servers, terms=1, entries=0, crashes=1)

@@ -37,7 +37,7 @@ from raftproof.raft import MUTANTS, SAFETY, Bounds, Mutant, raft_properties, raf
 from raftproof.raft.mutants.runner import explore_mutant, is_refused_as_expected
 from raftproof.raft.process import Crash, CrashWithin, Node, RaftProcess, whole
 from raftproof.raft.properties.refinement import NAME, Refinement, refinement, refines, violated_action
-from raftproof.raft.system import Observer, permute_raft
+from raftproof.raft.system import BoundsConstraint, permute_raft
 from raftspec.logic import Kind, functions_in
 from raftspec.proof import RAFT
 from tests.checker.raft.refinement_steps import (
@@ -69,17 +69,17 @@ def test_a_step_is_judged(name: str) -> None:
     assert judge.holds(node(before), given_, step) == (expected is None)
 
 
-# Torn steps
+# Crash points
 
-RELIABLE = Bounds(terms=2, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False)
-"""Where messages are lost a torn step is a whole one whose messages are lost."""
+RELIABLE = Bounds(terms=2, crashes=1, crash_points=True, network=Network.FIFO, lossy=False)
+"""Where messages are lost, a crash point is like a whole step whose messages are lost."""
 
 
 SNAPSHOT = InstallSnapshot(1, s.snapshot_of((NO_OP,), 1))
 """Its entry is committed, even if the follower has the entry but does not know that it is committed."""
 
 
-class Torn(RaftProcess):
+class CrashingProcess(RaftProcess):
     """A process of three servers that crashes within its next step; what it has sent by then arrives."""
 
     def __init__(self, variant: type[Raft] = Raft) -> None:
@@ -90,7 +90,7 @@ class Torn(RaftProcess):
         return before, self.step(before, input)
 
 
-TORN: dict[str, tuple[ServerState, int, Any]] = {
+CRASH_POINTS: dict[str, tuple[ServerState, int, Any]] = {
     "an election timeout, one request sent": (follower(), 2, ElectionTimeout()),
     "an election timeout of which nobody knows": (follower(), 1, ElectionTimeout()),
     "a vote that did not leave": (follower(), 1, from_1(RequestVote(1, 0, 0))),
@@ -106,12 +106,12 @@ TORN: dict[str, tuple[ServerState, int, Any]] = {
 }  # fmt: skip
 
 
-@pytest.mark.parametrize("name", TORN)
-def test_a_torn_step_refines_its_visible_prefix_and_a_restart(name: str) -> None:
-    server, outputs, given_ = TORN[name]
+@pytest.mark.parametrize("name", CRASH_POINTS)
+def test_a_step_with_a_crash_point_refines_its_visible_prefix_and_a_restart(name: str) -> None:
+    server, outputs, given_ = CRASH_POINTS[name]
     if server.role is LEADER:
         server = replace(server, next_index=(0, 1, 1), flow=(core.Flow.PROBE,) * 3, acked_round=(0, 0, 0))
-    before, step = Torn().after(server, outputs, given_)
+    before, step = CrashingProcess().after(server, outputs, given_)
     assert step is not None
     assert Refinement(3).explanation(before, given_, step) is None
     control = step._replace(state=node(replace(server, current_term=0, log=Log((OF_TERM_2,)))))
@@ -143,7 +143,7 @@ def test_a_message_sent_before_its_disk_write_violates_refinement(name: str) -> 
     server, outputs, given_, expected = LOST[name]
     if server.role is LEADER:
         server = replace(server, next_index=(0, 1, 1), flow=(core.Flow.PROBE,) * 3, acked_round=(0, 0, 0))
-    before, step = Torn(MUTANTS["send-before-persist"].variant).after(server, outputs, given_)
+    before, step = CrashingProcess(MUTANTS["send-before-persist"].variant).after(server, outputs, given_)
     assert step is not None
     assert Refinement(3).explanation(before, given_, step) == expected
 
@@ -334,7 +334,7 @@ def broken_system(change: type[Raft] | Change, bounds: Bounds) -> System:
     if isinstance(change, type):
         return raft_system(bounds, change)
     processes = [Changed(bounds, change)] * bounds.servers
-    return System(processes, bounds.network, scenario=Observer(bounds), permute=permute_raft)
+    return System(processes, bounds.network, constraint=BoundsConstraint(bounds), permute=permute_raft)
 
 
 @pytest.mark.parametrize("name", BROKEN)
@@ -351,17 +351,17 @@ def test_more_bugs_are_refused(name: str) -> None:
 @pytest.mark.parametrize(
     "bounds",
     [
-        Bounds(servers=1, terms=2, entries=1, crashes=1, torn_steps=True, network=Network.UNORDERED),
+        Bounds(servers=1, terms=2, entries=1, crashes=1, crash_points=True, network=Network.UNORDERED),
         Bounds(servers=2, terms=2, entries=1, crashes=1),
-        Bounds(servers=2, terms=1, entries=1, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False),
-        Bounds(servers=2, terms=2, entries=0, crashes=1, torn_steps=True, network=Network.UNORDERED, lossy=False),
+        Bounds(servers=2, terms=1, entries=1, crashes=1, crash_points=True, network=Network.FIFO, lossy=False),
+        Bounds(servers=2, terms=2, entries=0, crashes=1, crash_points=True, network=Network.UNORDERED, lossy=False),
         Bounds(
             terms=1,
             entries=0,
             heartbeats=1,
             compactions=1,
             crashes=1,
-            torn_steps=True,
+            crash_points=True,
             candidates={1: 0},
             network=Network.UNORDERED,
             lossy=False,
@@ -375,22 +375,22 @@ def test_more_bugs_are_refused(name: str) -> None:
     ids=lambda bounds: bounds.in_words()[:90],
 )
 def test_every_step_of_the_implementation_is_the_specifications(bounds: Bounds) -> None:
-    result = check(raft_system(bounds), [refines(bounds.servers)], mode="exact")
+    result = check(raft_system(bounds), [refines(bounds.servers)], mode="bfs")
     assert (result.verdict, result.complete) == ("holds", True)
 
 
-def test_torn_steps_are_among_them() -> None:
-    torn: list[Step] = []
+def test_crash_points_are_among_them() -> None:
+    crashed: list[Step] = []
 
     def judged(before: Node, input: Any, step: Step) -> bool:
         if before.crash_after is not None and not isinstance(input, Crash | CrashWithin):
-            torn.append(step)
+            crashed.append(step)
         return refinement(3).holds(before, input, step)
 
-    bounds = Bounds(terms=1, entries=0, crashes=1, torn_steps=True, network=Network.FIFO, lossy=False)
+    bounds = Bounds(terms=1, entries=0, crashes=1, crash_points=True, network=Network.FIFO, lossy=False)
     checked = Property(NAME, safety()[-1].kind, "step", judged)
-    assert check(raft_system(bounds), [checked], mode="exact", max_states=20_000).counterexample is None
-    assert sum(bool(step.sends) for step in torn) > 5
+    assert check(raft_system(bounds), [checked], mode="bfs", max_states=20_000).counterexample is None
+    assert sum(bool(step.sends) for step in crashed) > 5
 
 
 def model_input(given_: Any) -> Any:
@@ -417,7 +417,7 @@ def test_every_step_of_any_server_is_the_specifications(server_and_input: tuple[
 
 @settings(max_examples=cases(300))
 @given(s.servers_and_inputs(), st.integers(1, 5))
-def test_every_torn_step_of_any_server_is_the_specifications(
+def test_every_crash_point_of_any_server_is_the_specifications(
     server_and_input: tuple[ServerState, Any], outputs: int
 ) -> None:
     server, given_ = server_and_input

@@ -20,7 +20,7 @@ FOUND = {
     "compare-term-only": (["--property", "Leader Completeness"], "Leader Completeness"),
     "count-old-votes": (["--walks", "300", "--property", "Election Safety"], "Election Safety"),  # it is rare
     "half-rounded-up": (["--servers", "4", "--property", "Election Safety"], "Election Safety"),
-    "persist-vote-later": (["--torn-steps"], "Persist First"),
+    "persist-vote-later": (["--crash-points"], "Persist First"),
     "forget-log": (["--property", "Leader Completeness"], "Leader Completeness"),
     "truncate-always": (["--property", "Leader Completeness"], "Leader Completeness"),
     "overwrite-uncommitted": ([], "No Exception"),
@@ -68,7 +68,7 @@ def test_a_harmless_mutant_is_not_blamed(name: str, capsys: pytest.CaptureFixtur
         thorough([]),
         thorough(["--servers", "7", "--steps", "6000", "--walks", "1"]),
         thorough(["--servers", "3", "--forwarding", "--batch", "1"]),
-        thorough(["--servers", "4", "--torn-steps", "--forwarding"]),
+        thorough(["--servers", "4", "--crash-points", "--forwarding"]),
         thorough(["--network", "unordered"]),
         ["--network", "fifo", "--no-lossy"],
         thorough(["--servers", "1"]),
@@ -85,16 +85,16 @@ def test_raft_is_not_violated(options: list[str], capsys: pytest.CaptureFixture[
 
 
 @pytest.mark.thorough
-def test_walks_meet_every_witness_and_many_terms() -> None:
+def test_walks_meet_every_reachability_property_and_many_terms() -> None:
     """Progress: almost every walk elects leaders and commits, and a few walks together see all that may happen."""
     steps = 1_000
     bounds = Bounds(servers=5, forwarding=True, batch=2, **budgets(steps))  # type: ignore[arg-type]
     found = simulate(
         raft_system(bounds), raft_properties(bounds), seed=1, steps=steps, walks=30, rates=RATES, measure=figures
     )
-    witnesses = {checked.name: checked.walks for checked in found.properties if checked.kind.value == "sometimes"}
-    assert min(walks for name, walks in witnesses.items() if name != SELDOM) >= 3, witnesses
-    assert witnesses["A client entry is committed everywhere"] >= 20
+    reached = {checked.name: checked.walks for checked in found.properties if checked.kind.value == "sometimes"}
+    assert min(walks for name, walks in reached.items() if name != SELDOM) >= 3, reached
+    assert reached["A client entry is committed everywhere"] >= 20
     assert found.figures["elections won"].total > 150
     assert found.figures["elections won"].greatest >= 10
     assert found.figures["terms"].greatest > 20

@@ -50,7 +50,7 @@ def test_an_address_is_the_behaviour_and_a_search_continues_it(system: System, s
 def test_every_kind_of_step_has_a_page(mutant: str | None) -> None:
     counts = dict.fromkeys(["entries", "crashes", "reads", "heartbeats", "compactions", "transfers", "changes"], 2)
     for seed in range(4):
-        bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, torn_steps=seed == 1, pre_vote=seed == 2)
+        bounds = Bounds(**counts, terms=4, spares=1, forwarding=True, crash_points=seed == 1, pre_vote=seed == 2)
         explorer = RaftExplorer(bounds, mutant)
         page = explorer.page(random_walk(explorer, seed, 70).address)
         assert all(step.text for step in page.narration.steps)

@@ -1,4 +1,4 @@
-"""Processes and scenarios of a few lines, and a way to run them in every engine."""
+"""Processes and constraints of a few lines, and a way to run them in every engine."""
 
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -33,8 +33,8 @@ class Rules:
         return result
 
 
-class Observer:
-    """A scenario given by a function of ghost, pid, state, input and step."""
+class FunctionConstraint:
+    """A constraint given by a function of ghost, pid, state, input and step."""
 
     def __init__(self, observe: Callable[..., Any], initial: Any = 0) -> None:
         self.observe = observe
@@ -44,7 +44,9 @@ class Observer:
 def run(engine: Any, system: System, properties: Sequence[Property] = ()) -> Result | Simulation:
     if engine == "simulate":
         return simulate(system, properties, seed=1, steps=30, walks=30)
-    return check(replace(system, summarize=system.summarize or (lambda _, state: state)), properties, mode=engine)
+    return check(
+        replace(system, abstraction_key=system.abstraction_key or (lambda _, state: state)), properties, mode=engine
+    )
 
 
 def is_violated(engine: Any, system: System, properties: Sequence[Property] = ()) -> bool:

@@ -8,8 +8,8 @@ from raftproof import (
     DEFER,
     FORBID,
     Deliver,
+    LabelledConstraint,
     Network,
-    NoticingScenario,
     Property,
     Send,
     Step,
@@ -87,7 +87,7 @@ class Budget:
         return ghost
 
 
-class NoticingBudget(NoticingScenario):
+class LabelledBudget(LabelledConstraint):
     """The same in two halves."""
 
     initial = (0, 0, None)
@@ -95,14 +95,14 @@ class NoticingBudget(NoticingScenario):
     def __init__(self, uses: int, deliveries: int) -> None:
         self.budget = Budget(uses, deliveries)
 
-    def notice(self, pid: int, before: Local, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Local, input: Any, step: Step) -> Any:
         if isinstance(input, Deliver) and input.message == "m0":
             return ("delivered", input.sender)
         return ("used", pid) if input == "i0" else None
 
-    def update(self, ghost: Any, notice: Any) -> Any:
+    def update(self, ghost: Any, label: Any) -> Any:
         uses, deliveries, _ = ghost
-        what, who = notice
+        what, who = label
         if what == "delivered":
             return FORBID if deliveries >= self.budget.deliveries else (uses, deliveries + 1, who)
         return FORBID if uses >= self.budget.uses else (uses + 1, deliveries, who)
@@ -140,10 +140,10 @@ tables = st.fixed_dictionaries(
 @st.composite
 def systems(draw: st.DrawFn, network: Network = Network.DUPLICATING) -> System:
     processes = draw(st.sampled_from([3, 2, 3, 2, 1]))
-    budget = st.builds(draw(st.sampled_from([Budget, NoticingBudget])), st.integers(0, 2), st.integers(0, 3))
-    scenario = draw(st.none() | budget)
+    budget = st.builds(draw(st.sampled_from([Budget, LabelledBudget])), st.integers(0, 2), st.integers(0, 3))
+    constraint = draw(st.none() | budget)
     process = TableProcess(draw(tables), processes, draw(rows).sends if draw(st.booleans()) else ())
-    return System([process] * processes, network, draw(st.booleans()), scenario, permute)
+    return System([process] * processes, network, draw(st.booleans()), constraint, permute)
 
 
 @st.composite

@@ -26,15 +26,15 @@ from raftproof.conformance.exploration.capabilities import capabilities_of_comma
 from raftproof.conformance.lockstep.adapter import RESPONSE_TIMEOUT_S
 from raftproof.conformance.trace.conditions import allowed_conditions
 from raftproof.engine import MODES, Mode, Result, TooManyStatesError, state_graph
-from raftproof.engine.partitions import Partition, PartitionedCheck
+from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model import Network, Property, System
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.bounds import Bounds
+from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage import DIFFERS
 from raftproof.raft.labels import RaftLabels
-from raftproof.raft.partitions import RaftCheck
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.raft.selection import default_mode, select_explorations, select_properties, suite_property_names
@@ -46,7 +46,7 @@ from raftproof.tasks import LocalTasks, Tasks, tasks_on
 from raftproof.wording import counted
 
 MAX_WORKERS = 1_000
-MAX_PARTITIONS = 1_000
+MAX_CASES = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
@@ -63,21 +63,21 @@ TIMEOUT = LIBRARY.option("SECONDS", "Timeout for one response. Time without a CP
 CUT = o.NETWORK.option("SERVER-SERVER,...", "Pairs of servers that cannot reach each other.")
 MODE = SEARCH.option(
     "MODE",
-    "covering: skip states that allow no more than another state (the default; only for duplicating networks). "
+    "subsumption: skip states that allow no more than another state (the default; only for duplicating networks). "
     "exact: visit every state and find shortest counterexamples (the default for other networks). "
-    "merging: explore similar states together, and use covering if a property may be violated (the default for "
+    "abstraction: explore similar states together, and use subsumption if a property may be violated (the default for "
     "the suite, --changes and --pre-vote). reference: the simplest algorithm, slow.",
 )
 SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
-MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into partitions to stay near this size, such as 8G.")
+MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into cases to stay near this size, such as 8G.")
 WORKERS = o.PARALLEL.option("N", "Threads, or explorations at a time. [default: one for each core]")
-PARTITIONS = o.PARALLEL.option("N", "Divide the exploration into at least N partitions, if the bounds allow.")
-CHECKPOINT = o.PARALLEL.option("DIR", "Save finished partitions here, and skip those that are saved.")
+CASES = o.PARALLEL.option("N", "Divide the exploration into at least N cases, if the bounds allow.")
+CHECKPOINT = o.PARALLEL.option("DIR", "Save finished cases here, and skip those that are saved.")
 LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
 GRAPH = o.OUTPUT.option(
     "FILE",
     "Write all states and transitions as a graph: FILE.graphml, or FILE.dot (FILE.gv) for Graphviz. Needs "
-    "--mode exact. The graph is complete even if a violation or a limit ends the exploration.",
+    "--mode bfs. The graph is complete even if a violation or a limit ends the exploration.",
 )
 
 
@@ -134,7 +134,7 @@ def check(
     max_seconds: o.MaxSecondsOption = None,
     max_memory: Annotated[str | None, MAX_MEMORY] = None,
     workers: Annotated[int | None, WORKERS] = None,
-    partitions: Annotated[int | None, PARTITIONS] = None,
+    cases: Annotated[int | None, CASES] = None,
     checkpoint: Annotated[Path | None, CHECKPOINT] = None,
     ray: o.RayOption = None,
     list_only: Annotated[bool, LIST] = False,
@@ -172,8 +172,8 @@ def check(
       raftproof check --servers 5 --terms 1 --entries 0 --crashes 0
       raftproof check --servers 2 --network fifo
       raftproof check --entries 0 --crashes 0 --changes 1 --spares 1
-      raftproof check --servers 2 --terms 1 --mode exact --graph states.dot
-      raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint partitions
+      raftproof check --servers 2 --terms 1 --mode bfs --graph states.dot
+      raftproof check --terms 3 --crashes 1 --max-memory 10G --checkpoint cases
     """
     bounds = parse_bounds(bound_options, candidates=o.parse_candidates(candidates), cut=o.parse_cut(cut))
     variant = variant_name(mutant, rules)
@@ -192,7 +192,7 @@ def check(
     if model is not None:
         return check_model(context, model, options)
     of_our_own = {"--rules": rules, "--mutant": mutant, "--ray": ray}
-    of_one = {"--graph": graph, "--partitions": partitions, "--checkpoint": checkpoint}
+    of_one = {"--graph": graph, "--cases": cases, "--checkpoint": checkpoint}
     if adapter is not None:
         refuse_given(of_our_own | of_one, "cannot be combined with --adapter")
         library = library_check(adapter, allow, timeout, options)
@@ -203,7 +203,7 @@ def check(
         return SUCCESS
     if has_bounds(context):
         graph_options = GraphOptions(graph, graph_max_states) if graph else None
-        return check_bounds(bounds, options, partitions, checkpoint, graph_options)
+        return check_bounds(bounds, options, cases, checkpoint, graph_options)
     refuse_given(of_one, "is for one exploration, not for the suite: give a bound, such as --servers 3")
     return check_suite(options)
 
@@ -231,7 +231,7 @@ def check_model(context: typer.Context, argument: str, options: CheckOptions) ->
 
 
 def library_mode(network: Network) -> Mode:
-    return "merging" if network is Network.DUPLICATING else "exact"
+    return "abstraction" if network is Network.DUPLICATING else "bfs"
 
 
 def refuse_given(options: Mapping[str, object], reason: str) -> None:
@@ -244,7 +244,7 @@ def check_suite(options: CheckOptions) -> int:
     """Print the explorations of the suite as they end, then the verdict; return the exit code."""
     only = suite_property_names(options.only)
     suite = select_explorations(only)
-    mode = options.mode or "merging"
+    mode = options.mode or "abstraction"
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
         return run_suite(suite, tasks, options.variant, only, mode, options.symmetry, options.limits)
@@ -279,7 +279,7 @@ def library_check(
     allowed = tuple(allowed_conditions(allow or ()))
     seconds = RESPONSE_TIMEOUT_S if timeout is None else timeout
     return LibraryCheck(
-        command, Bounds(), property_names(Bounds(), options.only), "merging", options.symmetry, allowed, seconds
+        command, Bounds(), property_names(Bounds(), options.only), "abstraction", options.symmetry, allowed, seconds
     )
 
 
@@ -293,13 +293,13 @@ def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOp
         )
         return SUCCESS
 
-    def problem_within(bounds: Bounds, witnesses: Collection[str] | None) -> LibraryCheck:
+    def problem_within(bounds: Bounds, must_reach: Collection[str] | None) -> LibraryCheck:
         mode = options.mode or library_mode(bounds.network)
-        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, witnesses), mode=mode)
+        return replace(library, bounds=bounds, properties=property_names(bounds, options.only, must_reach), mode=mode)
 
     def run(tasks: Tasks) -> Iterator[tuple[Exploration, Result | None]]:
         return run_explorations(
-            suite.explorations, tasks, lambda part: problem_within(part.bounds, part.witnesses), options.limits
+            suite.explorations, tasks, lambda part: problem_within(part.bounds, part.must_reach), options.limits
         )
 
     if bounds is None:
@@ -317,7 +317,7 @@ def check_library(library: LibraryCheck, bounds: Bounds | None, options: CheckOp
 
 
 def check_bounds(
-    bounds: Bounds, options: CheckOptions, partitions: int | None, checkpoint: Path | None, graph: GraphOptions | None
+    bounds: Bounds, options: CheckOptions, cases: int | None, checkpoint: Path | None, graph: GraphOptions | None
 ) -> int:
     """Run one exploration, and print its result; return the exit code."""
     rules = variant_named(options.variant)
@@ -336,8 +336,8 @@ def check_bounds(
     graph_line = save_graph(graph, system, properties, options.symmetry) if graph else None
 
     problem = CheckWithProgress(bounds, options.variant, tuple(names), mode, options.symmetry, code_of(options.variant))
-    if any(value is not None for value in (options.limits.max_memory, options.ray, partitions, checkpoint)):
-        result = explore_in_partitions(problem, options, partitions, checkpoint)
+    if any(value is not None for value in (options.limits.max_memory, options.ray, cases, checkpoint)):
+        result = explore_in_cases(problem, options, cases, checkpoint)
     else:
         with progress_on_stderr("check") as progress:
             result = problem.check((), workers=options.workers, progress=progress, **asdict(options.limits))
@@ -349,26 +349,24 @@ def check_bounds(
 
 
 class CheckWithProgress(RaftCheck):
-    """A check whose partitions report their progress from their own processes."""
+    """A check whose cases report their progress from their own processes."""
 
-    def check(self, partition: Partition, **options: Any) -> Result:
-        with progress_on_stderr(f"check ({self.name(partition)})", may_redraw=False) as progress:
+    def check(self, case: Case, **options: Any) -> Result:
+        with progress_on_stderr(f"check ({self.name(case)})", may_redraw=False) as progress:
             options.setdefault("progress", progress)
-            return super().check(partition, **options)
+            return super().check(case, **options)
 
 
-def explore_in_partitions(
-    problem: RaftCheck, options: CheckOptions, partitions: int | None, checkpoint: Path | None
-) -> Result:
-    o.require_range("--partitions", partitions, 1, MAX_PARTITIONS)
+def explore_in_cases(problem: RaftCheck, options: CheckOptions, cases: int | None, checkpoint: Path | None) -> Result:
+    o.require_range("--cases", cases, 1, MAX_CASES)
     require_directory(checkpoint, "--checkpoint")
-    if partitions is None:  # a single partition would leave nothing to resume or to distribute
-        partitions = 2 if checkpoint or options.ray else 1
+    if cases is None:  # a single case would leave nothing to resume or to distribute
+        cases = 2 if checkpoint or options.ray else 1
     limits = options.limits
     with options.tasks() as tasks:
         if limits.max_memory is None and tasks.shares_memory:
             limits = replace(limits, max_memory=default_memory())
-        return PartitionedCheck(problem, tasks, limits, checkpoint, print_note).run(partitions)
+        return CaseSplit(problem, tasks, limits, checkpoint, print_note).run(cases)
 
 
 def print_note(text: str) -> None:
@@ -379,8 +377,8 @@ def require_graph(graph: GraphOptions, mode: Mode) -> None:
     """Raise UsageError if a graph cannot be made in this mode, or not written to the file."""
     if graph.file.suffix.lower() not in GRAPH_WRITERS:
         raise UsageError(f"invalid --graph {graph.file}: expected a name that ends in {', '.join(GRAPH_WRITERS)}")
-    if mode != "exact":
-        raise UsageError(f"--graph needs --mode exact, which visits every state and transition; this is {mode} mode")
+    if mode != "bfs":
+        raise UsageError(f"--graph needs --mode bfs, which visits every state and transition; this is {mode} mode")
     o.require_range("--graph-max-states", graph.max_states, 1)
     require_writable(graph.file)
 

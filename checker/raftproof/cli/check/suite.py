@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.engine import Result
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.suite import SUITE, Exploration
-from raftproof.raft.suite_results import SuiteResults, without_difference_witness
+from raftproof.raft.suite_results import SuiteResults, without_difference_property
 from raftproof.report.document import result_document
 from raftproof.report.wrapping import wrapped_list
 from raftproof.wording import counted
@@ -15,7 +15,7 @@ from raftproof.wording import counted
 NAME_WIDTH = max(len(exploration.name) for exploration in SUITE)
 
 
-def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = (), mode: str = "merging") -> str:
+def suite_as_commands(suite: Sequence[Exploration], options: Sequence[str] = (), mode: str = "abstraction") -> str:
     """Return a shell script with one command for each exploration, with these further options."""
     command = shlex.join(["raftproof", "check", *options, "--mode", mode])
     lines = []
@@ -38,7 +38,7 @@ def exploration_line(exploration: Exploration, result: Result | None) -> str:
     figures = f"{name} {result.states:7,} states {result.seconds:4.0f} s"
     if result.counterexample:
         return f"  ✗ {figures}  {result.counterexample.violated} is violated"
-    verdict = without_difference_witness(result).verdict
+    verdict = without_difference_property(result).verdict
     if verdict == "holds":
         return "\n".join(wrapped_list(exploration.bounds.in_brief().split(", "), ",", f"  ✓ {figures}  "))
     return f"  ? {figures}  {verdict}: {result.limit or 'a situation that should occur never did'}"
@@ -53,6 +53,6 @@ def exploration_documents(results: SuiteResults) -> list[dict[str, Any]]:
             # A library's counterexample has no steps of its own. The document of the whole suite has its schedule.
             found = result.counterexample
             named = {"violated": found.violated} if found and not found.states else None
-            document = result_document(without_difference_witness(result), RaftLabels(), named)
+            document = result_document(without_difference_property(result), RaftLabels(), named)
         documents.append({"name": name, "result": document})
     return documents

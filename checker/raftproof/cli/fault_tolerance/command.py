@@ -26,7 +26,7 @@ def fault_tolerance(
     """Count the permanent failures that clusters of each size survive.
 
     A cluster survives if the other servers can still elect a leader and commit a new write. Each cell of the table is
-    the result of executing the implementation: from every combination of server states that a bounded run reaches, for
+    the result of executing the implementation: from every vector of local states that a bounded run reaches, for
     every choice of failed servers, with all messages in flight lost. The table is compared with the specification's
     function.
 

@@ -34,7 +34,7 @@ no    in no situation can they do so: all their behaviours with {MORE_TERMS} mor
       number of heartbeats were explored
 some  in some situations they can, in others not
 
-A situation: a run of the cluster has reached a combination of server states; then any subset of the
+A situation: a run of the cluster has reached a vector of local states; then any subset of the
 servers fails permanently, and all messages in flight are lost. All runs with these terms and client
 entries were explored, without crashes, reads and heartbeats, on a network that loses, repeats and
 reorders messages; situations that differ only in the servers' names count once. `different`
@@ -106,7 +106,7 @@ def answers_table(table: FailureTable, max_servers: int) -> str:
 
 
 def figures_table(table: FailureTable) -> str:
-    titles = ("servers", "terms", "entries", "states", "combinations", "situations", "different", "longest", "hopeless")
+    titles = ("servers", "terms", "entries", "states", "vectors", "situations", "different", "longest", "hopeless")
     shown = plain_table(*map(number_column, titles), number_column("took"))
     for row in table.rows:
         numbers = (
@@ -114,7 +114,7 @@ def figures_table(table: FailureTable) -> str:
             row.bounds.terms,
             row.bounds.entries,
             row.states,
-            row.combinations,
+            row.vectors,
             sum(cell.situations for cell in row.cells),
             sum(cell.different for cell in row.cells),
             max(cell.longest for cell in row.cells),
@@ -188,7 +188,7 @@ def document_of(table: FailureTable, max_servers: int, mutant: str | None) -> di
                 "bounds": row.bounds.to_dict(),
                 "survives": row.survives,
                 "states": row.states,
-                "combinations": row.combinations,
+                "combinations": row.vectors,
                 "hopeless": row.hopeless,
                 "seconds": round(row.seconds, 3),
                 "cells": [cell_document(row, cell) for cell in row.cells],

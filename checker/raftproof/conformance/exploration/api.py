@@ -30,8 +30,8 @@ from raftproof.conformance.lockstep.schedules import SavedSchedule, ScheduleShri
 from raftproof.conformance.trace.alone import HARMLESS
 from raftproof.conformance.trace.conditions import CONDITIONS
 from raftproof.engine import Counterexample, Mode, PropertyResult, Result, check
+from raftproof.engine.case_split import Case
 from raftproof.engine.checking import verdict_of
-from raftproof.engine.partitions import Partition
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.judgement import Violation
 from raftproof.model import Deliver, Kind, Network, Step
@@ -87,12 +87,12 @@ class LibraryCheck:
     command: str
     bounds: Bounds
     properties: tuple[str, ...]
-    mode: Mode = "merging"
+    mode: Mode = "abstraction"
     symmetry: bool = True
     allow: tuple[str, ...] = ()
     timeout: float = RESPONSE_TIMEOUT_S
 
-    def check(self, partition: Partition = (), **options: Any) -> LibraryResult:
+    def check(self, case: Case = (), **options: Any) -> LibraryResult:
         """Start the adapter and explore; `options` are the limits of `raftproof.check`. Raises AdapterError."""
         with closing(AdapterProcess(self.command, self.timeout)) as adapter:
             return self.check_running(adapter, **options)

@@ -28,7 +28,7 @@ SUBJECTS = {
 }
 """The capability for each bound that is the subject of its explorations. Without it, they are left out."""
 
-DETAILS = {"quorum_timeouts": "check_quorum", "torn_steps": "crash_after"}
+DETAILS = {"quorum_timeouts": "check_quorum", "crash_points": "crash_after"}
 """The same for bounds without which an exploration still says much."""
 
 FAULTS = (Network.FIFO, Network.UNORDERED, Network.DUPLICATING)
@@ -108,5 +108,5 @@ def fitted_suite(suite: Sequence[Exploration], capabilities: Capabilities) -> Fi
             continue
         without = {bound: getattr(Bounds(), bound) for bound in (*missing, "saved_commits", "batch_bytes")}
         bounds = replace(part.bounds, network=capabilities.network, **without)
-        explorations.append(Exploration(part.name, bounds, (*NEEDED_EVERYWHERE, *part.witnesses)))
+        explorations.append(Exploration(part.name, bounds, (*NEEDED_EVERYWHERE, *part.must_reach)))
     return FittedSuite(explorations, left_out, sorted(lacking))

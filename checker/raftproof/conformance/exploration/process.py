@@ -24,7 +24,7 @@ from raftproof.oracle.inference import PRE_VOTES, Content
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, Node, changed, command, joint_changes, members_in
 from raftproof.raft.properties.views import is_leader
-from raftproof.raft.system import NOTHING, AppliedAt, Committed, Notice, ReadAnswer
+from raftproof.raft.system import NOTHING, ActionLabel, AppliedAt, Committed, ReadAnswer
 from raftspec import properties
 
 LibraryInput = LockstepEvent | CrashWithin | Deliver
@@ -98,11 +98,11 @@ class Circumstances(NamedTuple):
 
 
 class Judged(NamedTuple):
-    """A report after its judgement: the past, the content of each sent message, and the facts for the scenario."""
+    """A report after its judgement: the past, the content of each sent message, and the facts for the constraint."""
 
     past: Past
     contents: tuple[Content, ...]
-    outputs: tuple[Notice, ...]
+    outputs: tuple[ActionLabel, ...]
 
 
 class ViolationError(Exception):
@@ -145,7 +145,7 @@ class LibrarySteps:
     # Inputs
 
     def inputs(self, node: LibraryNode) -> Iterator[LibraryInput]:
-        """Yield the timeouts, requests and crashes; the scenario limits their number."""
+        """Yield the timeouts, requests and crashes; the constraint limits their number."""
         bounds = self.bounds
         server = node.state.view.node.server
         if self._may_campaign(server.id, server.current_term + 1):
@@ -162,7 +162,7 @@ class LibrarySteps:
             yield event("compact")
         if bounds.crashes:
             yield event("crash")
-        if bounds.torn_steps and node.crash_after is None:
+        if bounds.crash_points and node.crash_after is None:
             yield from map(CrashWithin, range(1, MAX_WRITES + bounds.all_servers))
 
     def _may_campaign(self, pid: int, term: int) -> bool:
@@ -214,7 +214,7 @@ class LibrarySteps:
         """Return a step, or DEFER if the bounds exclude it. Raises ViolationError and AbortedSearch."""
         way = Way(node.way.pid, node, input)
         if isinstance(input, CrashWithin):
-            return Step(self._node(node.state, node.past, way, input.outputs), (), (Notice(crashes=1),))
+            return Step(self._node(node.state, node.past, way, input.outputs), (), (ActionLabel(crashes=1),))
         try:
             return self._step(node, input, way)
         except ViolationError:
@@ -285,8 +285,8 @@ class LibrarySteps:
             raise ViolationError(f"{name}: {refusal.reason}") from None
         except UnknownStateError as error:
             raise ViolationError(f"{properties.REFINES_THE_SPECIFICATION.name}: {error}") from None
-        notice = notice_of(move, report.steps, self.library.views_after(view, report), circumstances)
-        return Judged(self._pasts.setdefault(past, past), contents, () if notice == NOTHING else (notice,))
+        label = notice_of(move, report.steps, self.library.views_after(view, report), circumstances)
+        return Judged(self._pasts.setdefault(past, past), contents, () if label == NOTHING else (label,))
 
     def _node(self, state: LibraryState, past: Past, way: Way, crash_after: int | None = None) -> LibraryNode:
         key = (state, id(past), crash_after)
@@ -351,7 +351,7 @@ def require_matching(server: str, move: Move, report: Report) -> None:
 
 def notice_of(
     move: Move, steps: Sequence[msg.TraceStep], views: Sequence[View], circumstances: Circumstances
-) -> Notice:
+) -> ActionLabel:
     """Return the facts about a move that the bounds count and the history records. `views` begin before its steps."""
     do = move.event.do
     before = views[0].node
@@ -369,7 +369,7 @@ def notice_of(
         new = enumerate(now.applied[len(was.applied) :], len(was.applied) + 1)
         applied += [AppliedAt(index, Committed(entry, term)) for index, entry in new]
     answers = [answer for step in steps for answer in step.answers]
-    return Notice(
+    return ActionLabel(
         command=command(move.event.number) if is_write else None,
         read=move.event.number if do == "read" else None,
         requests=int((is_write or forwarded == "propose") and appends),

@@ -26,10 +26,10 @@ from raftproof.oracle import steps as msg
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin, Node
 from raftproof.raft.properties import raft_properties
+from raftproof.raft.properties.reachability import may_install_snapshots
 from raftproof.raft.properties.views import entries_committed, nothing
-from raftproof.raft.properties.witnesses import may_install_snapshots
 from raftproof.raft.symmetry import permute_node
-from raftproof.raft.system import History, Notice, Observer, permute_raft, summarize
+from raftproof.raft.system import ActionLabel, BoundsConstraint, History, abstraction_key, permute_raft
 from raftspec import properties
 
 MAX_SYMMETRIC_SERVERS = 4
@@ -61,44 +61,44 @@ def library_system(steps: LibrarySteps) -> System:
         processes=[LibraryProcess(steps)] * bounds.servers + [LibraryProcess(steps)] * bounds.spares,
         network=bounds.network,
         lossy=bounds.lossy,
-        scenario=LibraryObserver(steps),
+        constraint=LibraryObserver(steps),
         permute=Renaming(steps).permute if is_symmetric else None,
-        summarize=lambda before, node: summarize(before, node_of(node)),
+        abstraction_key=lambda before, node: abstraction_key(before, node_of(node)),
         audit=False,
         repeats_calls=False,  # they would only reach the remembered outcomes
     )
 
 
-class LibraryObserver(Observer):
-    """The scenario of our own Raft. Each step brings its notice as its output."""
+class LibraryObserver(BoundsConstraint):
+    """The constraint of our own Raft. Each step brings its label as its output."""
 
     def __init__(self, steps: LibrarySteps) -> None:
         super().__init__(steps.bounds)
         self._steps = steps
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Notice | None:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> ActionLabel | None:
         return step.outputs[0] if step.outputs else None  # type: ignore[return-value]
 
     def forbids(self, history: History, pid: int, before: Any, input: Any) -> bool:
         """Of a step that fails, only the input is known. A message may always arrive."""
         if isinstance(input, Deliver):
             return False
-        notice = notice_of(
+        label = notice_of(
             self._steps.move_of(before, input), (), [before.state.view], Circumstances(leaves_a_trace=False)
         )
-        notice = replace(notice, requests=int(notice.command is not None))
+        label = replace(label, requests=int(label.command is not None))
         log = before.state.view.node.server.log
         members = log.configuration_at(log.last_index)
         if members is not None and members.outgoing:  # a heartbeat may have ended it, and such a one needs no bound
-            notice = replace(notice, heartbeats=0)
-        return self.update(history, notice) is FORBID
+            label = replace(label, heartbeats=0)
+        return self.update(history, label) is FORBID
 
 
 class Renaming:
     """Permutes the servers in the values of a library's model.
 
     The library's states and messages are opaque. But the permuted value is the result of the permuted step that has
-    made it. If the library treats its servers differently, the engines' probes notice it, or the comparison here does.
+    made it. If the library treats its servers differently, the engines' probes detect it, or the comparison here does.
     """
 
     def __init__(self, steps: LibrarySteps) -> None:

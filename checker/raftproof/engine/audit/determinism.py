@@ -37,7 +37,7 @@ Answer = Step | Exception | None
 
 
 class Observation(NamedTuple):
-    """A call of a scenario: its arguments, and the ghost that it returned."""
+    """A call of a constraint: its arguments, and the ghost that it returned."""
 
     ghost: Value
     pid: int
@@ -57,7 +57,7 @@ class Answers(NamedTuple):
     """Calls of `Process.step`, as (pid, state, input)."""
 
     observations: Sequence[Observation]
-    """Calls of the scenario."""
+    """Calls of the constraint."""
 
     def first(self, count: int | None) -> "Answers":
         """Return at most `count` calls of each function."""
@@ -67,7 +67,7 @@ class Answers(NamedTuple):
 def remembered(semantics: Semantics) -> Answers:
     """Return all cached calls of a system without symmetry."""
     observations = []
-    if semantics.system.scenario is not None:
+    if semantics.system.constraint is not None:
         for (pid, before, input, ghost), move in semantics.cached_moves.items():
             step = semantics.step(pid, before, input)
             if isinstance(step, Step):
@@ -98,7 +98,7 @@ def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequ
         items_per_reset = sum(change.size for change in changes)
         repetition.verify(answers.first(MAX_COPIED_ITEMS // items_per_reset), reset)
     except ModelError as error:
-        reset()  # otherwise the next search would begin with the changed variables, and notice nothing
+        reset()  # otherwise the next search would begin with the changed variables, and detect nothing
         names = ", ".join(dict.fromkeys(map(str, changes)))
         raise ModelError(f"the model changes {names}: expected all data in states or the ghost; {error}") from error
     for change in changes:
@@ -167,12 +167,12 @@ class Repetition:
         return first.outputs == again.outputs and comparable(first, network) == comparable(again, network)
 
     def _verify_observation(self, observation: Observation) -> None:
-        scenario = self._system.scenario
+        constraint = self._system.constraint
         ghost, pid, before, input, step, after = observation
-        again = ghost_after(scenario.observe(ghost, pid, before, input, step)) if scenario is not None else after
+        again = ghost_after(constraint.observe(ghost, pid, before, input, step)) if constraint is not None else after
         if again != after:
             raise ModelError(
-                f"the scenario is not deterministic. Ghost: {ghost!r}. Process {pid} in state {before!r} was given "
+                f"the constraint is not deterministic. Ghost: {ghost!r}. Process {pid} in state {before!r} was given "
                 f"{input!r}. First result: {after!r}. Second result: {again!r}. Hint: {REMEDY}"
             )
 

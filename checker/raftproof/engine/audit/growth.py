@@ -1,7 +1,7 @@
 """Recognizes a network that grows without bound, so that a search ends before the memory does.
 
 A process that may resend a message forever gives a multiset or a queue endless states. The symptom is that the search
-grows, but finds no new combination of process states. Some finite models have that symptom too, so the detector then
+grows, but finds no new vector of local states. Some finite models have that symptom too, so the detector then
 looks for evidence: a loop that only adds messages.
 """
 
@@ -26,7 +26,7 @@ MIN_LEVELS = 64
 """It has also grown if its depth exceeds LEVELS_FACTOR * d + MIN_LEVELS, where d is the last recorded depth."""
 
 MAX_SUSPICIONS = 4
-"""After this number of growths without a new combination, no loop is needed as evidence."""
+"""After this number of growths without a new vector, no loop is needed as evidence."""
 
 MAX_LOOPS = 300
 """The maximum number of loops to try in one path, shortest first."""
@@ -39,13 +39,13 @@ class GrowthDetector:
         self._semantics = semantics
         self._limits = limits
         self._suspicions = 0
-        # The size of the search when it last grew, or found a new combination.
-        self._combinations = 0
+        # The size of the search when it last grew, or found a new vector.
+        self._vectors = 0
         self._states = 0
         self._depth = 0
         self.warning: str | None = None
 
-    def on_level(self, combinations: int, states: int, depth: int, path_to_fullest: Callable[[], list[Event]]) -> None:
+    def on_level(self, vectors: int, states: int, depth: int, path_to_fullest: Callable[[], list[Event]]) -> None:
         """Raise LimitError if only the network grows, unless the user has limited the states or the depth.
 
         `path_to_fullest` returns the path to a state of this level with the most messages.
@@ -55,21 +55,21 @@ class GrowthDetector:
         has_grown = (
             states > STATES_FACTOR * self._states + MIN_STATES or depth > LEVELS_FACTOR * self._depth + MIN_LEVELS
         )
-        if combinations != self._combinations:
+        if vectors != self._vectors:
             self._suspicions = 0
         elif has_grown:
             self._suspicions += 1
             if self._is_growing(path_to_fullest()):
-                self._warn(combinations)
+                self._warn(vectors)
         else:
             return
-        self._combinations = combinations
+        self._vectors = vectors
         self._states = states
         self._depth = depth
 
-    def _warn(self, combinations: int) -> None:
-        found = counted(combinations, "combination")
-        self.warning = f"{found} of process states, messages still growing: bound your resends"
+    def _warn(self, vectors: int) -> None:
+        found = counted(vectors, "vector")
+        self.warning = f"{found} of local states, messages still growing: bound your resends"
         if self._limits.max_states is None and self._limits.max_depth is None:
             raise LimitError("growing network; give max_states or max_depth to explore further")
 
@@ -90,9 +90,9 @@ class GrowthDetector:
 
 
 def _growing_loops(states: Sequence[GlobalState], sizes: Sequence[int]) -> Iterator[tuple[int, int]]:
-    """Yield the start and end of each part of a path that returns to its combination with more messages."""
+    """Yield the start and end of each part of a path that returns to its vector with more messages."""
     for length in range(1, len(states)):
         for start in range(len(states) - length):
             end = start + length
-            if sizes[start] < sizes[end] and states[start].combination == states[end].combination:
+            if sizes[start] < sizes[end] and states[start].vector == states[end].vector:
                 yield start, end

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.semantics import Semantics, execute_inputs, execute_step, ghost_after
 from raftproof.engine.symmetry import Permutation, Symmetry
-from raftproof.model import NoticingScenario, Step, Value
+from raftproof.model import LabelledConstraint, Step, Value
 
 Call = tuple[Any, ...]
 """A pid, and the values that a function of the model gets."""
@@ -29,7 +29,7 @@ class PermutedCall(NamedTuple):
 def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers, probed_once: Iterable[Call]) -> None:
     """Raise ModelError unless every permuted call has the permuted result.
 
-    `probed_once` are the deliveries that covering mode has executed in advance, each under only one permutation.
+    `probed_once` are the deliveries that subsumption mode has executed in advance, each under only one permutation.
     """
     orbits = Orbits(semantics, symmetry)
     if symmetry.probes_all:
@@ -37,7 +37,7 @@ def verify_symmetric(semantics: Semantics, symmetry: Symmetry, answers: Answers,
         return
     orbits.verify_inputs(answers.inputs)
     orbits.verify_steps([*answers.steps, *probed_once])
-    orbits.verify_scenario((each.pid, each.before, each.input, each.ghost) for each in answers.observations)
+    orbits.verify_constraint((each.pid, each.before, each.input, each.ghost) for each in answers.observations)
 
 
 class Orbits:
@@ -56,39 +56,39 @@ class Orbits:
                 self._symmetry.refuse(f"process {pid} in {state!r} has other inputs than its permutations")
 
     def verify_steps(self, calls: Iterable[Call]) -> None:
-        # The scenario is shown only one of the steps that share a notice, so their permutations must share one too.
-        notices: dict[tuple[Value, Permutation], Value] = {(None, each): None for each in self._symmetry.generators}
-        for (pid, before, input), first, permutation, second in self._permuted_calls(calls, self._step_and_notice):
-            step, notice = first
-            permuted, permuted_notice = second
+        # The constraint is shown only one of the steps that share a label, so their permutations must share one too.
+        labels: dict[tuple[Value, Permutation], Value] = {(None, each): None for each in self._symmetry.generators}
+        for (pid, before, input), first, permutation, second in self._permuted_calls(calls, self._step_and_label):
+            step, label = first
+            permuted, permuted_label = second
             if isinstance(step, Exception):
                 continue
             if isinstance(permuted, Exception) or not self._symmetry.is_permuted(step, permutation, permuted):
                 self._symmetry.refuse(f"process {pid} in {before!r} does with {input!r} other than its permutations")
-            if notices.setdefault((notice, permutation), permuted_notice) != permuted_notice:
-                self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")
+            if labels.setdefault((label, permutation), permuted_label) != permuted_label:
+                self._symmetry.refuse(f"the constraint tells process {pid} from others after {input!r}")
 
-    def verify_scenario(self, calls: Iterable[Call]) -> None:
+    def verify_constraint(self, calls: Iterable[Call]) -> None:
         def observe(pid: int, before: Value, input: Value, ghost: Value) -> Value:
             step = execute_step(self._system.processes[pid], before, input)
-            assert self._system.scenario is not None
+            assert self._system.constraint is not None
             assert isinstance(step, Step)
-            return ghost_after(self._system.scenario.observe(ghost, pid, before, input, step))
+            return ghost_after(self._system.constraint.observe(ghost, pid, before, input, step))
 
         for (pid, _, input, _), ghost, permutation, permuted in self._permuted_calls(calls, observe):
             if permuted != (None if ghost is None else self._symmetry.value(ghost, permutation)):
-                self._symmetry.refuse(f"the scenario tells process {pid} from others after {input!r}")
+                self._symmetry.refuse(f"the constraint tells process {pid} from others after {input!r}")
 
-    def _step_and_notice(self, pid: int, before: Value, input: Value) -> tuple[Step | Exception | None, Value]:
+    def _step_and_label(self, pid: int, before: Value, input: Value) -> tuple[Step | Exception | None, Value]:
         step = execute_step(self._system.processes[pid], before, input)
-        scenario = self._system.scenario
-        if not (isinstance(step, Step) and isinstance(scenario, NoticingScenario)):
+        constraint = self._system.constraint
+        if not (isinstance(step, Step) and isinstance(constraint, LabelledConstraint)):
             return step, None
         try:
-            return step, scenario.notice(pid, before, input, step)
+            return step, constraint.label(pid, before, input, step)
         except MemoryError:
             raise
-        except Exception as error:  # a scenario need not be prepared for a delivery that never happens
+        except Exception as error:  # a constraint need not be prepared for a delivery that never happens
             return error, None
 
     def _permuted_calls(self, calls: Iterable[Call], result_of: Callable[..., Any]) -> Iterator[PermutedCall]:

@@ -1,7 +1,7 @@
 """Finds the inputs and messages that never had an effect: a misspelt name, a missing handler, too small a bound.
 
 A step has an effect if it changes the state of its process, sends a message or has an output. Values are grouped
-by their label (see `label_of`). A group is reported only if none of its values had an effect, because most protocols
+by their name (see `group_name`). A group is reported only if none of its values had an effect, because most protocols
 rightly ignore some messages, such as late ones.
 """
 
@@ -20,17 +20,17 @@ from raftproof.model import START, Deliver, Envelope, Step, Value
 
 
 class ValueGroup(NamedTuple):
-    """The inputs or messages with one label, for the processes of one class."""
+    """The inputs or messages with one name, for the processes of one class."""
 
     process: str
     role: Literal["input", "message"]
-    label: str
+    name: str
 
 
 class Usage:
     """The inputs and messages of a complete search.
 
-    `states` has each (pid, state) that was reached, `steps` each (pid, state, input) that the scenario has allowed.
+    `states` has each (pid, state) that was reached, `steps` each (pid, state, input) that the constraint has allowed.
     """
 
     def __init__(
@@ -59,8 +59,8 @@ class Usage:
     def unused(self, skips_deliveries: bool) -> tuple[Unused, ...]:
         """Return the groups without any effect.
 
-        `skips_deliveries` is true in covering mode, which skips a delivery that has the same effect as another one. A
-        group is then not reported if one of its messages may have been skipped.
+        `skips_deliveries` is true in subsumption mode, which skips a delivery that has the same effect as another one.
+        A group is then not reported if one of its messages may have been skipped.
         """
         by_group: dict[ValueGroup, list[Envelope]] = {group: [] for group in self._offered}
         for envelope in self._sent:
@@ -73,7 +73,7 @@ class Usage:
         )
 
     def _may_be_skipped(self, envelope: Envelope) -> bool:
-        """Return whether a message has an effect that covering mode may have left to another message."""
+        """Return whether a message has an effect that subsumption mode may have left to another message."""
         to, sender, message = envelope
         for before in (state for pid, state in self._states if pid == to):
             step = execute_step(self._processes[to], before, Deliver(sender, message))
@@ -85,15 +85,15 @@ class Usage:
     def _group_of(self, pid: int, input: Value) -> ValueGroup:
         process = type(self._processes[pid]).__name__
         if isinstance(input, Deliver):
-            return ValueGroup(process, "message", label_of(input.message))
-        return ValueGroup(process, "input", label_of(input))
+            return ValueGroup(process, "message", group_name(input.message))
+        return ValueGroup(process, "input", group_name(input))
 
 
 def has_effect(before: Value, step: Step) -> bool:
     return bool(step.sends or step.outputs) or step.state != before
 
 
-def label_of(value: Any) -> str:
+def group_name(value: Any) -> str:
     """Return a value without its data, as reports show it.
 
     Strings and enums stay. Other values become their type, with the first field if that is a string or an enum:
@@ -107,7 +107,7 @@ def label_of(value: Any) -> str:
     if not (fields and isinstance(fields[0], str | enum.Enum)):
         return type(value).__name__
     name = "" if type(value) is tuple else type(value).__name__
-    return f"{name}({label_of(fields[0])}{', ...' if len(fields) > 1 else ''})"
+    return f"{name}({group_name(fields[0])}{', ...' if len(fields) > 1 else ''})"
 
 
 def field_values(value: Any) -> Sequence[Any]:

@@ -72,12 +72,12 @@ class Change(NamedTuple):
 
 
 class Variables:
-    """The variables of the processes and the scenario: attributes, and globals and closures that their methods name."""
+    """The variables of the processes and the constraint: attributes, and the globals and closures in their code."""
 
     def __init__(self, system: System) -> None:
         seen: set[int] = set()
         self._first: list[tuple[Namespace, dict[str, Any]]] = []
-        for root in (*system.processes, system.scenario):
+        for root in (*system.processes, system.constraint):
             for namespace in namespaces_of(root, seen, MAX_DEPTH):
                 self._first.append((namespace, copy_of(namespace.variables(), MAX_DEPTH + 1)))
 

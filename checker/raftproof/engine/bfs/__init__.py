@@ -1,4 +1,4 @@
-"""The exact search (mode "exact"): every state, breadth first.
+"""The BFS (mode "bfs"): every state, breadth first.
 
 - `search`: the loop over levels, and the paths to violations. Start here.
 - `kernels`: the inner loops, which compute successors and store the new ones.
@@ -6,5 +6,5 @@
 - `inboxes`, `inbox_kernels`: the messages in flight to a process, and its possible steps.
 - `recovery`: `recoverable` properties, by a search backwards.
 
-`raftproof.engine.tables` defines node, step, combination and cache miss.
+`raftproof.engine.tables` defines node, step, vector and cache miss.
 """

@@ -1,16 +1,16 @@
-"""The inner loops of the exact search: `expand_states` computes successors, `absorb_states` stores the new ones.
+"""The inner loops of the BFS: `expand_states` computes successors, `absorb_states` stores the new ones.
 
-A *network* is a row with the inbox of each process (see `inbox_kernels`). A *state* is a combination and a network,
+A *network* is a row with the inbox of each process (see `inbox_kernels`). A *state* is a vector and a network,
 packed into one int64. Each part is stored once, however many states have it:
 
-    state (7 << 32) | 2  ->  combination 7: nodes [4, 9, 5], ghost 0     in the tables that all shards share
+    state (7 << 32) | 2  ->  vector 7: nodes [4, 9, 5], ghost 0     in the tables that all shards share
                              network 2:     inboxes [0, 3, 0]            in the state's own shard
 
 The visited states are divided into *shards*, by the hash of their network. The search alternates between two phases,
 and neither needs a lock. To expand, each thread reads the tables, and writes to its own buffer of successors. To
 absorb, each thread reads all buffers, and writes to its own shard.
 
-With symmetry, a state is stored as its least permutation: the least combination, and with it the least network.
+With symmetry, a state is stored as its least permutation: the least vector, and with it the least network.
 
 The tables are much larger than the processor's cache, and each state needs other parts of them. So both phases work on
 blocks of states. One loop prefetches (`read_ahead`) the entries of a whole block, and the next loop reads them. The
@@ -46,9 +46,9 @@ from raftproof.engine.tables.kernels import (
     SEND_COUNT,
     SUCCESSOR_COUNT,
     UNKNOWN,
-    CombinationArrays,
     LocalArrays,
-    permute_combination,
+    VectorArrays,
+    permute_vector,
 )
 from raftproof.engine.tables.miss_kernels import MISS_CHOICES, MISS_INBOX, MISS_MOVE, CacheMisses, defer, record_miss
 from raftproof.engine.tables.row_kernels import (
@@ -98,16 +98,16 @@ class ShardArrays(NamedTuple):
     """int64[BLOCK, BLOCK_STATE or BLOCK_HOME]: scratch for the states that are being absorbed, and their home slots."""
 
 
-class ExactTables(NamedTuple):
+class BfsTables(NamedTuple):
     """The tables that all shards share. `expand_states` only reads them."""
 
     local: LocalArrays
     inboxes: InboxArrays
     choices: ChoiceArrays
-    combinations: CombinationArrays
+    vectors: VectorArrays
 
 
-class ExactScratch(NamedTuple):
+class BfsScratch(NamedTuple):
     """The temporary arrays of one thread in `expand_states`. The first five are networks: int32[pid] -> inbox."""
 
     before: np.ndarray
@@ -115,25 +115,25 @@ class ExactScratch(NamedTuple):
     after: np.ndarray
     """The network after the current choice."""
     aligned: np.ndarray
-    """`after`, under the permutation that made the combination least."""
+    """`after`, under the permutation that made the vector least."""
     candidate: np.ndarray
-    """`aligned`, under a permutation that leaves the combination unchanged."""
+    """`aligned`, under a permutation that leaves the vector unchanged."""
     least: np.ndarray
     """The least candidate so far."""
-    combination: np.ndarray
-    """A row like those of `CombinationArrays.rows`."""
+    vector: np.ndarray
+    """A row like those of `VectorArrays.rows`."""
     spans: np.ndarray
     """int64[position in the block, pid] -> the span of the process's choices, EMPTY after a miss."""
 
 
-# A row of `ExactSuccessors.rows` starts with the inbox of each process. These columns follow, at `processes + column`.
-ROW_COMBINATION = 0
+# A row of `BfsSuccessors.rows` starts with the inbox of each process. These columns follow, at `processes + column`.
+ROW_VECTOR = 0
 ROW_NETWORK = 1  # the number of the network if the step left it unchanged, which saves a lookup; otherwise UNKNOWN
 ROW_STABILISER = 2  # how many permutations leave the state unchanged
 ROW_EXTRA_COLUMNS = 3
 
 
-class ExactSuccessors(NamedTuple):
+class BfsSuccessors(NamedTuple):
     """The buffer to which one thread writes the successors of a chunk of states, one for each transition."""
 
     rows: np.ndarray
@@ -150,7 +150,7 @@ class ExactSuccessors(NamedTuple):
     """int64[SUCCESSOR_COUNT or OVERFLOWED]."""
     misses: CacheMisses
     """The deferred items are the numbers of states. None of their successors is in the buffer."""
-    scratch: ExactScratch
+    scratch: BfsScratch
 
 
 class Source(NamedTuple):
@@ -159,7 +159,7 @@ class Source(NamedTuple):
     position: int
     """Its position in the chunk."""
     shard: int
-    combination: int
+    vector: int
     network: int
 
 
@@ -225,7 +225,7 @@ def find_spans(states, networks, chunk, start, stop, tables, output):
 
 @inline
 def span_key(state, pid, networks, tables):
-    node = np.int64(tables.combinations.rows[state >> 32, pid])
+    node = np.int64(tables.vectors.rows[state >> 32, pid])
     inbox = networks[state & LOW_32, pid]
     return (node << 32) | inbox
 
@@ -234,13 +234,13 @@ def span_key(state, pid, networks, tables):
 def prefetch_steps(span, state, networks, tables):
     """Prefetch the move of each step in a span, and the inboxes after its sends."""
     local = tables.local
-    combination = state >> 32
+    vector = state >> 32
     network = state & LOW_32
     first = span >> LENGTH_BITS
     for choice in range(first, first + (span & LENGTH_MASK)):
         step = tables.choices.items[choice, CHOICE_STEP]
         if step != LOST:
-            prefetch_entry(tables.combinations.move_keys, tables.combinations.move_values, (combination << 32) | step)
+            prefetch_entry(tables.vectors.move_keys, tables.vectors.move_values, (vector << 32) | step)
             first_send = local.steps[step, FIRST_SEND]
             for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
                 message = local.sends[send]
@@ -261,7 +261,7 @@ def take_choices(span, pid, processes, tables, output, source):
         scratch.after[pid] = tables.choices.items[choice, CHOICE_INBOX]
         step = tables.choices.items[choice, CHOICE_STEP]
         if step == LOST:
-            known &= write_successor(source.combination, 0, processes, tables, output, source)
+            known &= write_successor(source.vector, 0, processes, tables, output, source)
         else:
             known &= take_step(step, processes, tables, output, source)
     return known
@@ -272,8 +272,8 @@ def take_step(step, processes, tables, output, source):
     """Add the messages of a step to `scratch.after`, and write the successor; return False after a miss."""
     local = tables.local
     after = output.scratch.after
-    key = (source.combination << 32) | step
-    move = map_get(tables.combinations.move_keys, tables.combinations.move_values, key)
+    key = (source.vector << 32) | step
+    move = map_get(tables.vectors.move_keys, tables.vectors.move_values, key)
     if move == EMPTY:
         return record_miss(output.misses, MISS_MOVE, key)
     if move == FORBIDDEN_MOVE:
@@ -291,31 +291,31 @@ def take_step(step, processes, tables, output, source):
 
 
 @inline
-def write_successor(combination, permutation, processes, tables, output, source):
+def write_successor(vector, permutation, processes, tables, output, source):
     """Write the least permutation of a successor to the output; return False after a miss.
 
-    `combination` is least already. The network is `scratch.after`, to which `permutation` is not applied yet.
+    `vector` is least already. The network is `scratch.after`, to which `permutation` is not applied yet.
     """
     scratch = output.scratch
     is_same_network = permutation == 0 and compare_rows(scratch.after, scratch.before, processes) == 0
-    if is_same_network and combination == source.combination:
+    if is_same_network and vector == source.vector:
         return True  # a step that changes nothing is not a transition
     number = output.counts[SUCCESSOR_COUNT]
     if number == output.rows.shape[0]:
         output.counts[OVERFLOWED] = 1
         return True
     row = output.rows[number]
-    if permutation == 0 and tables.combinations.stabiliser_sizes[combination] == 1:
+    if permutation == 0 and tables.vectors.stabiliser_sizes[vector] == 1:
         copy_row(scratch.after, row)
         row[processes + ROW_STABILISER] = 1
     else:
         is_same_network = False
-        stabiliser_size = find_least_network(combination, permutation, processes, tables, output)
+        stabiliser_size = find_least_network(vector, permutation, processes, tables, output)
         if stabiliser_size == UNKNOWN:
             return False
         copy_row(scratch.least, row)
         row[processes + ROW_STABILISER] = stabiliser_size
-    row[processes + ROW_COMBINATION] = combination
+    row[processes + ROW_VECTOR] = vector
     if is_same_network:
         row[processes + ROW_NETWORK] = source.network
         output.hashes[number] = source.shard
@@ -328,24 +328,24 @@ def write_successor(combination, permutation, processes, tables, output, source)
 
 
 @inline
-def find_least_network(combination, permutation, processes, tables, output):
-    """Write the least network that goes with a least combination to `scratch.least`.
+def find_least_network(vector, permutation, processes, tables, output):
+    """Write the least network that goes with a least vector to `scratch.least`.
 
-    If several permutations give the least combination, the network decides between them. They are `permutation`,
-    followed by each one that leaves the combination unchanged. Return how many of them give the least network, which is
+    If several permutations give the least vector, the network decides between them. They are `permutation`,
+    followed by each one that leaves the vector unchanged. Return how many of them give the least network, which is
     the size of the state's stabiliser; UNKNOWN after a miss.
     """
     scratch = output.scratch
-    rows = tables.combinations.rows
+    rows = tables.vectors.rows
     if not permute_inboxes(permutation, processes, tables, output, scratch.after, scratch.aligned):
         return UNKNOWN
     copy_row(scratch.aligned, scratch.least)
     ties = 1
-    if tables.combinations.stabiliser_sizes[combination] == 1:
+    if tables.vectors.stabiliser_sizes[vector] == 1:
         return ties
     for other in range(1, tables.local.permutations.shape[0]):
-        permute_combination(other, tables.local, rows[combination], scratch.combination)
-        if compare_rows(scratch.combination, rows[combination], processes + 1) != 0:
+        permute_vector(other, tables.local, rows[vector], scratch.vector)
+        if compare_rows(scratch.vector, rows[vector], processes + 1) != 0:
             continue
         if not permute_inboxes(other, processes, tables, output, scratch.aligned, scratch.candidate):
             return UNKNOWN
@@ -390,12 +390,12 @@ def sort_by_shard(output):
 
 
 @kernel
-def write_initial(combination, network, stabiliser_size, output):
+def write_initial(vector, network, stabiliser_size, output):
     """Make a state the only successor in `output`, so that it can be absorbed. It must be its least permutation."""
     row = output.rows[0]
     processes = network.size
     copy_row(network, row)
-    row[processes + ROW_COMBINATION] = combination
+    row[processes + ROW_VECTOR] = vector
     row[processes + ROW_NETWORK] = UNKNOWN
     row[processes + ROW_STABILISER] = stabiliser_size
     output.hashes[0] = hash_row(row, processes)
@@ -432,7 +432,7 @@ def absorb_states(shard, shard_number, output, done, permutation_count):
                 row_hash = output.hashes[number]
                 network = intern_row(shard.networks, shard.network_slots, counts[NETWORK_COUNT], row, row_hash)
                 counts[NETWORK_COUNT] = max(counts[NETWORK_COUNT], network + 1)
-            state = (np.int64(row[processes + ROW_COMBINATION]) << 32) | network
+            state = (np.int64(row[processes + ROW_VECTOR]) << 32) | network
             home = home_slot(hash_key(state), shard.state_slots.size)
             shard.block[position - start, BLOCK_STATE] = state
             shard.block[position - start, BLOCK_HOME] = home
@@ -506,7 +506,7 @@ def find_states(shard, numbers, rows, found):
         network = find_row(shard.networks, shard.network_slots, row, hash_row(row, processes))
         found[position] = UNKNOWN
         if network >= 0:
-            state = (np.int64(row[processes + ROW_COMBINATION]) << 32) | network
+            state = (np.int64(row[processes + ROW_VECTOR]) << 32) | network
             slot = slot_of_state(shard.state_slots, state)
             if shard.state_slots[slot] != EMPTY:
                 found[position] = numbers[slot]

@@ -1,6 +1,6 @@
 """Decides `recoverable` properties: from every state, a goal is still reachable (AG EF in CTL).
 
-After a complete exact search, this module marks the states with the goal, and then all their ancestors. A state that
+After a complete BFS, this module marks the states with the goal, and then all their ancestors. A state that
 stays unmarked is a *trap*. The counterexample is a shortest path to one.
 
 The search stores no transitions, so they are computed again here. Arrays over all states have those of shard 0 first,
@@ -8,7 +8,7 @@ then those of shard 1, and so on.
 
 A duplicating network never removes a message: in the search, a lost message is one that is not delivered yet. But the
 goal must be reachable even if the messages are really gone. So there, the marking runs on a second search, which starts
-from every combination with an empty network (`ExactSearch.after_loss`).
+from every vector with an empty network (`BfsSearch.after_loss`).
 """
 
 from typing import NamedTuple
@@ -16,7 +16,7 @@ from typing import NamedTuple
 import numpy as np
 
 from raftproof.engine.bfs.kernels import mark_backwards
-from raftproof.engine.bfs.search import SHARDS, ExactSearch, StateId, batches
+from raftproof.engine.bfs.search import SHARDS, BfsSearch, StateId, batches
 from raftproof.engine.counterexamples import counterexample, trapped
 from raftproof.engine.monitor import Evaluator
 from raftproof.engine.result import GlobalState
@@ -44,8 +44,8 @@ class Trap(NamedTuple):
     depth: int
 
 
-class CompleteSearch(ExactSearch):
-    """An exact search that also decides `recoverable` once it has visited everything."""
+class CompleteSearch(BfsSearch):
+    """A BFS that also decides `recoverable` once it has visited everything."""
 
     def _search(self) -> None:
         super()._search()
@@ -53,7 +53,7 @@ class CompleteSearch(ExactSearch):
             check_recoverable(self)
 
 
-def check_recoverable(search: ExactSearch) -> None:
+def check_recoverable(search: BfsSearch) -> None:
     """Look for a trap, and record the path to it as the search's counterexample."""
     network = search.semantics.system.network
     loses_all = network is Network.DUPLICATING
@@ -63,11 +63,11 @@ def check_recoverable(search: ExactSearch) -> None:
         search.limit = future.limit
         return
     for evaluator in search.monitor.recoverable:
-        is_goal = np.array([has_goal(search, evaluator, row) for row in search.combinations.rows], np.bool_)
+        is_goal = np.array([has_goal(search, evaluator, row) for row in search.vectors.rows], np.bool_)
         can_recover = by_state(future, is_goal)
         mark_backwards(predecessors.starts, predecessors.sources, can_recover, np.empty(len(can_recover), np.int64))
         if loses_all:
-            can_recover = by_state(search, by_initial_combination(future, can_recover))
+            can_recover = by_state(search, by_initial_vector(future, can_recover))
         trap = nearest_trap(search, can_recover)
         if trap is not None:
             events, _ = search.path_to(trap.state, trap.depth)
@@ -76,25 +76,25 @@ def check_recoverable(search: ExactSearch) -> None:
             return
 
 
-def by_state(search: ExactSearch, flags: Array) -> Array:
-    """Given a flag for each combination, return one for each state."""
-    return np.concatenate([flags[shard.combination_numbers()] for shard in search.shards])
+def by_state(search: BfsSearch, flags: Array) -> Array:
+    """Given a flag for each vector, return one for each state."""
+    return np.concatenate([flags[shard.vector_numbers()] for shard in search.shards])
 
 
-def by_initial_combination(future: ExactSearch, flags: Array) -> Array:
-    """Given a flag for each state after the loss, return for each combination that of its state without messages."""
-    result = np.zeros(len(future.combinations), np.bool_)
+def by_initial_vector(future: BfsSearch, flags: Array) -> Array:
+    """Given a flag for each state after the loss, return for each vector that of its state without messages."""
+    result = np.zeros(len(future.vectors), np.bool_)
     for shard, offset, initial_count in zip(future.shards, shard_offsets(future)[:-1], future.levels[1], strict=True):
-        result[shard.combination_numbers()[:initial_count]] = flags[offset : offset + initial_count]
+        result[shard.vector_numbers()[:initial_count]] = flags[offset : offset + initial_count]
     return result
 
 
-def shard_offsets(search: ExactSearch) -> Array:
+def shard_offsets(search: BfsSearch) -> Array:
     """Return where each shard starts in an array over all states. One more item marks the end."""
     return np.cumsum([0, *(shard.states for shard in search.shards)])
 
 
-def find_predecessors(search: ExactSearch) -> Predecessors | None:
+def find_predecessors(search: BfsSearch) -> Predecessors | None:
     """Expand all states again, and return the transitions. At a limit, set `search.limit` and return None."""
     search.budget.afford(BYTES_WHILE_SORTED * search.transitions)
     offsets = shard_offsets(search)
@@ -118,9 +118,9 @@ def find_predecessors(search: ExactSearch) -> Predecessors | None:
     return Predecessors(starts, np.concatenate(sources)[order])
 
 
-def has_goal(search: ExactSearch, evaluator: Evaluator, combination: Array) -> bool:
-    """Return whether the goal is true in a combination. Raises ModelError if its permutations disagree."""
-    processes, ghost = search.tables.combination(combination)
+def has_goal(search: BfsSearch, evaluator: Evaluator, vector: Array) -> bool:
+    """Return whether the goal is true in a vector. Raises ModelError if its permutations disagree."""
+    processes, ghost = search.tables.vector(vector)
     state = GlobalState(processes, frozenset(), ghost)
     symmetry = search.symmetry
     values = {evaluator.is_true_somewhere(symmetry.state(state, permutation)) for permutation in symmetry.permutations}
@@ -132,7 +132,7 @@ def has_goal(search: ExactSearch, evaluator: Evaluator, combination: Array) -> b
     return values.pop()
 
 
-def nearest_trap(search: ExactSearch, can_recover: Array) -> Trap | None:
+def nearest_trap(search: BfsSearch, can_recover: Array) -> Trap | None:
     """Return a trap of the lowest depth, None if every state can recover."""
     offsets = shard_offsets(search)
     traps = []

@@ -1,6 +1,6 @@
-"""The exact search: visits every state, breadth first, in compiled code, on all cores.
+"""The BFS: visits every state, breadth first, in compiled code, on all cores.
 
-A state is a pair of numbers: its combination and its network. Each of these is stored once (tree compression, as in
+A state is a pair of numbers: its vector and its network. Each of these is stored once (tree compression, as in
 SPIN's COLLAPSE and in LTSmin). `kernels` has the details, and `tables.search` the work on one batch of states.
 
 There is no separate queue. Each shard lists its states in the order of their discovery, so a level is a range in each
@@ -25,12 +25,12 @@ from raftproof.engine.bfs import kernels
 from raftproof.engine.bfs.inboxes import Choices, Inboxes
 from raftproof.engine.bfs.kernels import (
     BLOCK,
-    ROW_COMBINATION,
     ROW_EXTRA_COLUMNS,
     ROW_STABILISER,
-    ExactScratch,
-    ExactSuccessors,
-    ExactTables,
+    ROW_VECTOR,
+    BfsScratch,
+    BfsSuccessors,
+    BfsTables,
 )
 from raftproof.engine.bfs.shards import Shard
 from raftproof.engine.result import Event, GlobalState
@@ -55,16 +55,16 @@ class StateId(NamedTuple):
     """Its position in the shard. It changes once, when its level is sorted."""
 
 
-class ExactSearch(CompiledSearch[ExactSuccessors]):
-    """The `Engine` of the mode "exact", without `recoverable` properties; `recovery` adds these."""
+class BfsSearch(CompiledSearch[BfsSuccessors]):
+    """The `Engine` of the mode "bfs", without `recoverable` properties; `recovery` adds these."""
 
-    mode = "exact"
+    mode = "bfs"
 
     def _prepare(self, system: System) -> None:
         self._inboxes = Inboxes(system.network, self.tables)
         self._choices = Choices(may_lose(system), self.tables, self._inboxes)
         self._outputs = [self._new_output(STATES_PER_CHUNK * 16) for _ in range(CHUNKS)]
-        self._evaluated = 0  # the properties have seen the combinations below this number
+        self._evaluated = 0  # the properties have seen the vectors below this number
         self._forget_states()
 
     def _forget_states(self) -> None:
@@ -91,7 +91,7 @@ class ExactSearch(CompiledSearch[ExactSuccessors]):
     @property
     def local_states(self) -> int:
         """Number of distinct process states; with symmetry, including permutations."""
-        stored_nodes = np.unique(self.combinations.rows[:, :-1])
+        stored_nodes = np.unique(self.vectors.rows[:, :-1])
         nodes = np.unique(self.tables.permuted_nodes.array[stored_nodes])
         return len({self.tables.nodes.values[node][1] for node in nodes})
 
@@ -103,12 +103,12 @@ class ExactSearch(CompiledSearch[ExactSuccessors]):
     # Levels
 
     def _search(self) -> None:
-        combination = self._initial_combination()
+        vector = self._initial_vector()
         network = self._inboxes.network_with(self._initial_messages())
-        # Every permutation leaves the initial state unchanged; `_initial_combination` has verified that.
-        kernels.write_initial(combination, network, len(self.symmetry.permutations), self._outputs[0])
+        # Every permutation leaves the initial state unchanged; `_initial_vector` has verified that.
+        kernels.write_initial(vector, network, len(self.symmetry.permutations), self._outputs[0])
         self._absorb(self._outputs[:1])
-        self._evaluate_new_combinations()
+        self._evaluate_new_vectors()
         if self.counterexample is None:
             self._explore_levels()
 
@@ -120,42 +120,42 @@ class ExactSearch(CompiledSearch[ExactSuccessors]):
                 return
             self.depth = depth
             self.levels.append([shard.states for shard in self.shards])
-            # States with the same combination read the same table entries, so sorting helps the processor's cache.
+            # States with the same vector read the same table entries, so sorting helps the processor's cache.
             self._threads.map(lambda shard: self.shards[shard].sort(self.levels[self.depth][shard]), range(SHARDS))
-            self.growth.on_level(self.local_tuples, self.states, depth, self._path_to_fullest)
+            self.growth.on_level(self.local_vectors, self.states, depth, self._path_to_fullest)
             for batch in batches(self.levels[depth], self.levels[depth + 1]):
                 self._explore_batch(batch)
                 if self.counterexample is None:
-                    self._evaluate_new_combinations()
+                    self._evaluate_new_vectors()
                 if self.counterexample is None:
                     self.limit = self.budget.limit_reached(self.states, self.transitions, depth, self._queued)
                 if self.limit is not None or self.counterexample is not None:
                     return
         self.visited_all = True
 
-    def after_loss(self) -> "ExactSearch":
+    def after_loss(self) -> "BfsSearch":
         """Run and return a search of all behaviours after the loss of all messages in any visited state.
 
-        It shares this search's tables. Its initial states are all combinations, each with an empty network.
+        It shares this search's tables. Its initial states are all vectors, each with an empty network.
         """
         search = copy(self)
         search._forget_states()
         search.visited_all = False
         search.limits = replace(self.limits, max_depth=None)
-        search._absorb_all_combinations()
+        search._absorb_all_vectors()
         search._explore_levels()
         return search
 
-    def _absorb_all_combinations(self) -> None:
-        """Add each combination with an empty network."""
+    def _absorb_all_vectors(self) -> None:
+        """Add each vector with an empty network."""
         output = self._outputs[0]
-        stabiliser_sizes = self.combinations.stabiliser_sizes
+        stabiliser_sizes = self.vectors.stabiliser_sizes
         for first in range(0, len(stabiliser_sizes), len(output.rows)):
             count = min(len(stabiliser_sizes) - first, len(output.rows))
             # Write one state, and repeat it. All have the same network, so the same hash and shard.
             kernels.write_initial(first, self._inboxes.network_with([]), len(self.symmetry.permutations), output)
             output.rows[:count] = output.rows[0]
-            output.rows[:count, self._processes + ROW_COMBINATION] = np.arange(first, first + count)
+            output.rows[:count, self._processes + ROW_VECTOR] = np.arange(first, first + count)
             output.rows[:count, self._processes + ROW_STABILISER] = stabiliser_sizes[first : first + count]
             output.hashes[:count] = output.hashes[0]
             output.by_shard[:count] = np.arange(count)
@@ -165,39 +165,39 @@ class ExactSearch(CompiledSearch[ExactSuccessors]):
 
     # One batch
 
-    def _expander(self) -> Callable[[Chunk, ExactSuccessors], None]:
-        tables = ExactTables(
+    def _expander(self) -> Callable[[Chunk, BfsSuccessors], None]:
+        tables = BfsTables(
             local=self.tables.arrays(),
             inboxes=self._inboxes.arrays(),
             choices=self._choices.arrays(),
-            combinations=self.combinations.arrays(),
+            vectors=self.vectors.arrays(),
         )
 
-        def expand(chunk: Chunk, output: ExactSuccessors) -> None:
+        def expand(chunk: Chunk, output: BfsSuccessors) -> None:
             shard = self.shards[chunk.shard].arrays()
             kernels.expand_states(shard.states, shard.networks, chunk.shard, chunk.states, tables, output)
 
         return expand
 
-    def _absorb(self, outputs: list[ExactSuccessors]) -> None:
+    def _absorb(self, outputs: list[BfsSuccessors]) -> None:
         def absorb_into(shard: int) -> None:
             for output in outputs:
                 self.shards[shard].absorb(shard, output, len(self.symmetry.permutations))
 
         self._threads.map(absorb_into, range(SHARDS))
 
-    def _new_output(self, size: int) -> ExactSuccessors:
+    def _new_output(self, size: int) -> BfsSuccessors:
         processes = self._processes
-        scratch = ExactScratch(
+        scratch = BfsScratch(
             before=np.zeros(processes, np.int32),
             after=np.zeros(processes, np.int32),
             aligned=np.zeros(processes, np.int32),
             candidate=np.zeros(processes, np.int32),
             least=np.zeros(processes, np.int32),
-            combination=np.zeros(processes + 1, np.int32),
+            vector=np.zeros(processes + 1, np.int32),
             spans=np.zeros((BLOCK, processes), np.int64),
         )
-        return ExactSuccessors(
+        return BfsSuccessors(
             rows=np.zeros((size, processes + ROW_EXTRA_COLUMNS), np.int32),
             hashes=np.zeros(size, np.uint64),
             sources=np.zeros(size, np.int32),
@@ -210,28 +210,28 @@ class ExactSearch(CompiledSearch[ExactSuccessors]):
 
     # Violations
 
-    def _evaluate_new_combinations(self) -> None:
-        """Evaluate the properties on the combinations that are new since the last call; report a broken invariant."""
+    def _evaluate_new_vectors(self) -> None:
+        """Evaluate the properties on the vectors that are new since the last call; report a broken invariant."""
         depth = len(self.levels) - 1
-        rows = self.combinations.rows[self._evaluated :]
+        rows = self.vectors.rows[self._evaluated :]
         broken = self._evaluator.evaluate(rows, depth)
         if broken is None:
             self._evaluated += len(rows)
         else:
             self._report_at(broken.name, self._state_with(self._evaluated + broken.row), depth)
 
-    def _state_with(self, combination: int) -> StateId:
+    def _state_with(self, vector: int) -> StateId:
         for shard_number, shard in enumerate(self.shards):
-            states = np.flatnonzero(shard.combination_numbers() == combination)
+            states = np.flatnonzero(shard.vector_numbers() == vector)
             if len(states):
                 return StateId(shard_number, int(states[0]))
-        raise RuntimeError("no state has a combination: this is a bug in the checker")
+        raise RuntimeError("no state has a vector: this is a bug in the checker")
 
     def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
         pid, _ = self.tables.nodes.values[error.node]
         for shard, states in deferred:
-            combinations = self.shards[shard].combination_numbers()[states]
-            has_node = self.combinations.rows[combinations, pid] == error.node
+            vectors = self.shards[shard].vector_numbers()[states]
+            has_node = self.vectors.rows[vectors, pid] == error.node
             for number in states[has_node]:
                 candidate = StateId(shard, int(number))
                 successors = self.semantics.successors(self.state(candidate))
@@ -249,8 +249,8 @@ class ExactSearch(CompiledSearch[ExactSuccessors]):
     # Paths
 
     def state(self, state: StateId) -> GlobalState:
-        *network, combination = self.shards[state.shard].row(state.number)
-        processes, ghost = self.tables.combination(self.combinations.rows[combination])
+        *network, vector = self.shards[state.shard].row(state.number)
+        processes, ghost = self.tables.vector(self.vectors.rows[vector])
         return GlobalState(processes, self._inboxes.contents(network), ghost)
 
     def path_to(self, target: StateId, depth: int) -> tuple[list[Event], GlobalState]:

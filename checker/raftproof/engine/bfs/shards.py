@@ -1,6 +1,6 @@
 """The visited states of one shard. `kernels` explains states, networks and shards.
 
-A state is one int64: the number of its combination in the high half (`state >> 32`), and the number of its network in
+A state is one int64: the number of its vector in the high half (`state >> 32`), and the number of its network in
 the low half (`state & LOW_32`).
 
 These arrays take most of the memory of a search, so they grow carefully:
@@ -22,7 +22,7 @@ from raftproof.engine.bfs.kernels import (
     SHARD_LOAD_PERCENT,
     STATE_COUNT,
     UNREDUCED_COUNT,
-    ExactSuccessors,
+    BfsSuccessors,
     ShardArrays,
 )
 from raftproof.engine.tables.columns import Array
@@ -66,12 +66,12 @@ class Shard:
         )
 
     def row(self, number: int) -> list[int]:
-        """Return a state as the start of a row of successors: the inbox of each process, then the combination."""
+        """Return a state as the start of a row of successors: the inbox of each process, then the vector."""
         state = int(self._states[number])
         return [*self._networks[state & LOW_32].tolist(), state >> 32]
 
-    def combination_numbers(self) -> Array:
-        """Return the combination of each state."""
+    def vector_numbers(self) -> Array:
+        """Return the vector of each state."""
         return self._states[: self.states] >> 32
 
     def message_counts(self, first: int, inbox_lengths: Array) -> Array:
@@ -81,7 +81,7 @@ class Shard:
         return counts
 
     def sort(self, first: int) -> None:
-        """Sort the states from `first` on by combination, which changes their numbers."""
+        """Sort the states from `first` on by vector, which changes their numbers."""
         self._states[first : self.states].sort()
 
     def index(self) -> Array:
@@ -96,7 +96,7 @@ class Shard:
         kernels.find_states(self.arrays(), index, rows, found)
         return found
 
-    def absorb(self, shard_number: int, output: ExactSuccessors, permutation_count: int) -> None:
+    def absorb(self, shard_number: int, output: BfsSuccessors, permutation_count: int) -> None:
         """Store the new states among the successors that belong to this shard."""
         total = int(output.shard_starts[shard_number + 1] - output.shard_starts[shard_number])
         done = 0

@@ -1,6 +1,6 @@
 """The folder in which machine code is cached. All installations of a user share it.
 
-The folder is named after a hash of numba's version and the source of all kernels. numba alone would notice only a
+The folder is named after a hash of numba's version and the source of all kernels. numba alone would detect only a
 change of a kernel's own file, and so run it with an older version of a function that it inlines from another file.
 RAFTPROOF_CACHE sets another location for such folders.
 """

@@ -75,7 +75,7 @@ class SwarmProfile(NamedTuple):
 
 
 class ProposedEvent(NamedTuple):
-    """An event that the scheduler would like to take. It may be impossible, or forbidden by the scenario."""
+    """An event that the scheduler would like to take. It may be impossible, or forbidden by the constraint."""
 
     event: Event
     position: int | None = None

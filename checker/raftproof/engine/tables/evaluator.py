@@ -1,13 +1,13 @@
-"""Evaluates the properties of states on many combinations at once, with as few calls of their predicates as possible.
+"""Evaluates the properties of states on many vectors at once, with as few calls of their predicates as possible.
 
-No property reads the network, so combinations are enough. Three filters then reduce the calls, which are slow:
+No property reads the network, so vectors are enough. Three filters then reduce the calls, which are slow:
 
-1. A property over one process or a pair reads only some columns of a combination. Many combinations agree in them.
+1. A property over one process or a pair reads only some columns of a vector. Many vectors agree in them.
 2. A property may have a *view*, which extracts the relevant part of a state. With the view `(role, term)`, all nodes
    that differ only in their logs are the same to the property.
 3. The result of the predicate is cached for each argument.
 
-A stored combination stands for all its permutations, and a predicate may tell processes apart by name. So each argument
+A stored vector stands for all its permutations, and a predicate may tell processes apart by name. So each argument
 is evaluated under every permutation.
 """
 
@@ -26,15 +26,15 @@ from raftproof.model import Kind, Property, Value
 from raftproof.model.system import require_hashable
 
 BATCH_ROWS = 1 << 17
-"""Combinations that are evaluated at once; this limits the size of temporary arrays."""
+"""Vectors that are evaluated at once; this limits the size of temporary arrays."""
 
 
 class BrokenInvariant(NamedTuple):
-    """An invariant that is false in a combination."""
+    """An invariant that is false in a vector."""
 
     name: str
     row: int
-    """The position of the combination among those that were evaluated."""
+    """The position of the vector among those that were evaluated."""
 
 
 class View:
@@ -96,7 +96,7 @@ class View:
 class PropertyEvaluator:
     """One property of states, with the cached results of its predicate.
 
-    An *argument* is the part of a combination that one call reads: one node, two nodes, or all nodes and the ghost.
+    An *argument* is the part of a vector that one call reads: one node, two nodes, or all nodes and the ghost.
     """
 
     def __init__(self, checked: Property, tables: Tables) -> None:
@@ -111,7 +111,7 @@ class PropertyEvaluator:
         self._reads_whole_rows = checked.over == "cluster" and not has_views and len(self._permutations) == 1
 
     def find_row(self, wanted: bool, rows: Array) -> int | None:
-        """Return the position of a combination for which the predicate is `wanted`, if any.
+        """Return the position of a vector for which the predicate is `wanted`, if any.
 
         Arguments that an earlier call has evaluated are skipped.
         """
@@ -130,7 +130,7 @@ class PropertyEvaluator:
         return None
 
     def _find_whole_row(self, wanted: bool, rows: Array) -> int | None:
-        """Do the same without filters: each combination is another argument, so they would only cost time."""
+        """Do the same without filters: each vector is another argument, so they would only cost time."""
         states = zip(*(self.states.values(column) for column in rows.T[:-1]), strict=True)
         for position, result in enumerate(map(self.property.says, states, self.ghosts.values(rows[:, -1]))):
             if result is wanted:
@@ -184,7 +184,7 @@ class PropertyEvaluator:
         return self._results[key]
 
 
-class CombinationEvaluator:
+class VectorEvaluator:
     """All properties of states: invariants, and `sometimes` properties, whose witnesses it reports to the monitor."""
 
     def __init__(self, tables: Tables, monitor: Monitor) -> None:
@@ -192,7 +192,7 @@ class CombinationEvaluator:
         self._evaluators = [PropertyEvaluator(checked, tables) for checked in monitor.state_properties]
 
     def evaluate(self, rows: Array, depth: int) -> BrokenInvariant | None:
-        """Evaluate combinations that were found at a depth; stop at the first broken invariant."""
+        """Evaluate vectors that were found at a depth; stop at the first broken invariant."""
         for first in range(0, len(rows), BATCH_ROWS):
             batch = rows[first : first + BATCH_ROWS]
             for evaluator in self._evaluators:

@@ -1,14 +1,14 @@
-"""The arrays that all compiled searches read, and the kernels that number combinations.
+"""The arrays that all compiled searches read, and the kernels that number vectors.
 
-The package's docstring defines node, step, ghost, notice and combination.
+The package's docstring defines node, step, ghost, label and vector.
 
-With symmetry, a combination stands for all its permutations, and only the *least* one is stored: the one whose row of
-numbers is lexicographically first. A *move* is the result of a step in a combination: the least permutation of the next
-combination, and the permutation that made it least. The search must apply that permutation to the network too.
+With symmetry, a vector stands for all its permutations, and only the *least* one is stored: the one whose row of
+numbers is lexicographically first. A *move* is the result of a step in a vector: the least permutation of the next
+vector, and the permutation that made it least. The search must apply that permutation to the network too.
 
 For example, let nodes 0 and 1 be "process 0 is idle" and "process 1 is idle", and 2 and 3 the same for "busy". In the
-combination [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
-So the move is: the combination [0, 3], by the exchange.
+vector [0, 1], process 0 becomes busy. The result is [2, 1]. Exchanging the processes gives [0, 3], which is less.
+So the move is: the vector [0, 3], by the exchange.
 """
 
 from typing import NamedTuple
@@ -38,23 +38,23 @@ UNKNOWN = -1
 DISABLED = -2
 """Takes the place of a step if the process does not take the input."""
 
-NO_NOTICE = -1
-"""The notice of a step that the scenario ignores: it is always allowed, and leaves the ghost unchanged."""
+NO_LABEL = -1
+"""The label of a step that the constraint ignores: it is always allowed, and leaves the ghost unchanged."""
 
 FORBIDDEN_GHOST = 2**31 - 2
-"""Takes the place of the next ghost if the scenario forbids the step."""
+"""Takes the place of the next ghost if the constraint forbids the step."""
 
 FORBIDDEN_MOVE = -2
-"""Takes the place of a move if the scenario forbids the step."""
+"""Takes the place of a move if the constraint forbids the step."""
 
-# A move is `(combination << PERMUTATION_BITS) | permutation`.
+# A move is `(vector << PERMUTATION_BITS) | permutation`.
 PERMUTATION_BITS = 16
 PERMUTATION_MASK = (1 << PERMUTATION_BITS) - 1
 
 # Columns of `LocalArrays.steps`. AFTER, FIRST_SEND and SEND_COUNT are valid only once HAS_OUTCOME is 1.
 AFTER = 0  # the node after the step; until then UNKNOWN
-NOTICE = 1  # the scenario's notice of the step, or NO_NOTICE
-HAS_OUTCOME = 2  # 1 once the scenario has allowed the step somewhere, and the properties have seen it
+LABEL = 1  # the constraint's label of the step, or NO_LABEL
+HAS_OUTCOME = 2  # 1 once the constraint has allowed the step somewhere, and the properties have seen it
 FIRST_SEND = 3  # where the step's messages start in `LocalArrays.sends`
 SEND_COUNT = 4
 PID = 5  # the process that takes the step
@@ -81,7 +81,7 @@ class LocalArrays(NamedTuple):
     sends: np.ndarray
     """The lists of messages of all steps, one after another."""
     ghost_keys: np.ndarray
-    """With `ghost_values`, a map: (ghost << 32) | notice -> next ghost, or FORBIDDEN_GHOST (absent: MISS_GHOST)."""
+    """With `ghost_values`, a map: (ghost << 32) | label -> next ghost, or FORBIDDEN_GHOST (absent: MISS_GHOST)."""
     ghost_values: np.ndarray
     permuted_nodes: np.ndarray
     """[node, permutation] -> node."""
@@ -91,34 +91,34 @@ class LocalArrays(NamedTuple):
     """[permutation, pid] -> the new pid. Kernels read the numbers of permutations and processes from its shape."""
 
 
-# Positions in `CombinationArrays.counts`.
-COMBINATION_COUNT = 0
+# Positions in `VectorArrays.counts`.
+VECTOR_COUNT = 0
 MOVE_COUNT = 1
 
-# Rows of `CombinationArrays.scratch`.
+# Rows of `VectorArrays.scratch`.
 NEXT_ROW = 0
 LEAST_ROW = 1
 PERMUTED_ROW = 2
 
 
-class CombinationArrays(NamedTuple):
-    """All known combinations, and the moves between them. `combinations.Combinations` owns these arrays.
+class VectorArrays(NamedTuple):
+    """All known vectors, and the moves between them. `vectors.Vectors` owns these arrays.
 
-    The network does not affect how a step changes a combination. So a move, with its costly search for the least
-    permutation, is computed once, and serves all states that have the combination.
+    The network does not affect how a step changes a vector. So a move, with its costly search for the least
+    permutation, is computed once, and serves all states that have the vector.
     """
 
     rows: np.ndarray
-    """int32[combination] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
+    """int32[vector] -> the node of each pid, then the ghost. Each row is the least of its permutations."""
     slots: np.ndarray
     """With `rows`, a row set."""
     stabiliser_sizes: np.ndarray
-    """int32[combination] -> how many permutations leave it unchanged; at least 1, for the identity."""
+    """int32[vector] -> how many permutations leave it unchanged; at least 1, for the identity."""
     move_keys: np.ndarray
-    """With `move_values`, a map: (combination << 32) | step -> move, or FORBIDDEN_MOVE (absent: MISS_MOVE)."""
+    """With `move_values`, a map: (vector << 32) | step -> move, or FORBIDDEN_MOVE (absent: MISS_MOVE)."""
     move_values: np.ndarray
     counts: np.ndarray
-    """int64[COMBINATION_COUNT or MOVE_COUNT]."""
+    """int64[VECTOR_COUNT or MOVE_COUNT]."""
     scratch: np.ndarray
     """Three rows like those of `rows`. Only the thread that resolves misses uses them."""
 
@@ -129,8 +129,8 @@ OVERFLOWED = 1  # 1 if the buffer was too small; its contents are then useless
 
 
 @inline
-def permute_combination(permutation, local, row, permuted):
-    """Write a permutation of the combination `row` to `permuted`."""
+def permute_vector(permutation, local, row, permuted):
+    """Write a permutation of the vector `row` to `permuted`."""
     processes = local.permutations.shape[1]
     for pid in range(processes):
         permuted[local.permutations[permutation, pid]] = local.permuted_nodes[row[pid], permutation]
@@ -138,15 +138,15 @@ def permute_combination(permutation, local, row, permuted):
 
 
 @kernel
-def intern_combination(local, combinations, row):
+def intern_vector(local, vectors, row):
     """Return the move to the least permutation of `row`, which is added if it is new. There must be room for it."""
-    least = combinations.scratch[LEAST_ROW]
-    permuted = combinations.scratch[PERMUTED_ROW]
+    least = vectors.scratch[LEAST_ROW]
+    permuted = vectors.scratch[PERMUTED_ROW]
     copy_row(row, least)
     to_least = 0
     ties = 1  # as many permutations give the least row as leave that row unchanged
     for permutation in range(1, local.permutations.shape[0]):
-        permute_combination(permutation, local, row, permuted)
+        permute_vector(permutation, local, row, permuted)
         order = compare_rows(permuted, least, permuted.size)
         if order < 0:
             copy_row(permuted, least)
@@ -154,44 +154,44 @@ def intern_combination(local, combinations, row):
             ties = 1
         elif order == 0:
             ties += 1
-    count = combinations.counts[COMBINATION_COUNT]
-    number = intern_row(combinations.rows, combinations.slots, count, least, hash_row(least, least.size))
+    count = vectors.counts[VECTOR_COUNT]
+    number = intern_row(vectors.rows, vectors.slots, count, least, hash_row(least, least.size))
     if number == count:
-        combinations.stabiliser_sizes[number] = ties
-        combinations.counts[COMBINATION_COUNT] += 1
+        vectors.stabiliser_sizes[number] = ties
+        vectors.counts[VECTOR_COUNT] += 1
     return (number << PERMUTATION_BITS) | to_least
 
 
 @inline
-def has_room_for_move(combinations):
-    count = combinations.counts[COMBINATION_COUNT]
+def has_room_for_move(vectors):
+    count = vectors.counts[VECTOR_COUNT]
     return (
-        count < combinations.rows.shape[0]
-        and count * 100 <= combinations.slots.size * MAX_LOAD_PERCENT
-        and combinations.counts[MOVE_COUNT] * 100 <= combinations.move_keys.size * MAX_LOAD_PERCENT
+        count < vectors.rows.shape[0]
+        and count * 100 <= vectors.slots.size * MAX_LOAD_PERCENT
+        and vectors.counts[MOVE_COUNT] * 100 <= vectors.move_keys.size * MAX_LOAD_PERCENT
     )
 
 
 @kernel
-def compute_moves(keys, first, local, combinations, misses):
+def compute_moves(keys, first, local, vectors, misses):
     """Compute and store the moves of `keys[first:]`; return the position of the first key without room, or the end.
 
     A key is deferred if its ghost or the outcome of its step is missing.
     """
-    row = combinations.scratch[NEXT_ROW]
+    row = vectors.scratch[NEXT_ROW]
     ghost_column = local.permutations.shape[1]
     for position in range(first, keys.size):
-        if not has_room_for_move(combinations):
+        if not has_room_for_move(vectors):
             return position
         if position + KEYS_AHEAD < keys.size:
-            prefetch_entry(combinations.move_keys, combinations.move_values, keys[position + KEYS_AHEAD])
+            prefetch_entry(vectors.move_keys, vectors.move_values, keys[position + KEYS_AHEAD])
         key = keys[position]
         step = key & LOW_32
-        copy_row(combinations.rows[key >> 32], row)
-        notice = local.steps[step, NOTICE]
+        copy_row(vectors.rows[key >> 32], row)
+        label = local.steps[step, LABEL]
         is_allowed = True
-        if notice != NO_NOTICE:
-            ghost_key = (np.int64(row[ghost_column]) << 32) | notice
+        if label != NO_LABEL:
+            ghost_key = (np.int64(row[ghost_column]) << 32) | label
             ghost = map_get(local.ghost_keys, local.ghost_values, ghost_key)
             if ghost < 0:
                 record_miss(misses, MISS_GHOST, ghost_key)
@@ -199,7 +199,7 @@ def compute_moves(keys, first, local, combinations, misses):
                 continue
             is_allowed = ghost != FORBIDDEN_GHOST
             row[ghost_column] = ghost
-        # The scenario comes first: a step that it forbids never happens, so it must not count as a violation.
+        # The constraint comes first: a step that it forbids never happens, so it must not count as a violation.
         if is_allowed and not local.steps[step, HAS_OUTCOME]:
             record_miss(misses, MISS_OUTCOME, step)
             defer(misses, key)
@@ -207,7 +207,7 @@ def compute_moves(keys, first, local, combinations, misses):
         move = np.int64(FORBIDDEN_MOVE)
         if is_allowed:
             row[local.steps[step, PID]] = local.steps[step, AFTER]
-            move = intern_combination(local, combinations, row)
-        map_put(combinations.move_keys, combinations.move_values, key, move)
-        combinations.counts[MOVE_COUNT] += 1
+            move = intern_vector(local, vectors, row)
+        map_put(vectors.move_keys, vectors.move_values, key, move)
+        vectors.counts[MOVE_COUNT] += 1
     return keys.size

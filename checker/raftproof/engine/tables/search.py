@@ -1,4 +1,4 @@
-"""The part that the exact and the covering search share: expanding a batch of states on several threads.
+"""The part that the bfs and the subsumption search share: expanding a batch of states on several threads.
 
 Both searches go level by level. They cut a level into *batches*, and a batch into up to `CHUNKS` *chunks*. For each
 batch:
@@ -34,12 +34,12 @@ from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.symmetry import Symmetry
 from raftproof.engine.tables.columns import Array
-from raftproof.engine.tables.combinations import Combinations
-from raftproof.engine.tables.evaluator import CombinationEvaluator
+from raftproof.engine.tables.evaluator import VectorEvaluator
 from raftproof.engine.tables.kernels import OVERFLOWED, SUCCESSOR_COUNT
 from raftproof.engine.tables.miss_kernels import DEFERRED_COUNT, CacheMisses
 from raftproof.engine.tables.misses import deferred_items
 from raftproof.engine.tables.transitions import BrokenStepError, Tables
+from raftproof.engine.tables.vectors import Vectors
 from raftproof.model import Property, System, Value
 
 T = TypeVar("T")
@@ -101,7 +101,7 @@ Buffer = TypeVar("Buffer", bound=Successors)
 
 
 class CompiledSearch(ABC, Generic[Buffer]):
-    """The common part of the exact and the covering `Engine`. Subclasses define how states are stored."""
+    """The common part of the bfs and the subsumption `Engine`. Subclasses define how states are stored."""
 
     mode: str
 
@@ -113,7 +113,7 @@ class CompiledSearch(ABC, Generic[Buffer]):
         self.budget = Budget(options.limits, options.progress)
         self.growth = GrowthDetector(self.semantics, options.limits)
         self.tables = Tables(self.semantics, self.symmetry, self.monitor)
-        self.combinations = Combinations(self.tables)
+        self.vectors = Vectors(self.tables)
         self.transitions = 0
         self.depth = 0
         self.stuck = 0
@@ -122,7 +122,7 @@ class CompiledSearch(ABC, Generic[Buffer]):
         self.counterexample: Counterexample | None = None
         self.inconclusive_reason: str | None = None
         self._processes = len(system.processes)
-        self._evaluator = CombinationEvaluator(self.tables, self.monitor)
+        self._evaluator = VectorEvaluator(self.tables, self.monitor)
         self._threads = Threads(options.workers)
         self._outputs: list[Buffer] = []  # one for each chunk of a batch; all batches reuse them
         self._compilation = Compilation(self.mode, self.budget)
@@ -140,8 +140,8 @@ class CompiledSearch(ABC, Generic[Buffer]):
     # Results; `Engine` documents them
 
     @property
-    def local_tuples(self) -> int:
-        return int(self.combinations.orbit_sizes.sum())
+    def local_vectors(self) -> int:
+        return int(self.vectors.orbit_sizes.sum())
 
     @property
     def uses_symmetry(self) -> bool:
@@ -161,7 +161,7 @@ class CompiledSearch(ABC, Generic[Buffer]):
         return ()
 
     def fingerprints(self) -> bytes:
-        return self.combinations.fingerprints()
+        return self.vectors.fingerprints()
 
     def verify_symmetry(self) -> None:
         verify_symmetric(self.semantics, self.symmetry, self.answers(), self.probed_once)
@@ -197,11 +197,11 @@ class CompiledSearch(ABC, Generic[Buffer]):
 
     # Used by each search
 
-    def _initial_combination(self) -> int:
+    def _initial_vector(self) -> int:
         initial = self.semantics.initial()
         self.symmetry.verify_initial(initial)
         nodes = [self.tables.node(pid, state) for pid, state in enumerate(initial.processes)]
-        return self.combinations.number([*nodes, self.tables.ghost(initial.ghost)])
+        return self.vectors.number([*nodes, self.tables.ghost(initial.ghost)])
 
     def _initial_messages(self) -> list[int]:
         return [self.tables.message(envelope) for envelope in self.semantics.initial_messages]

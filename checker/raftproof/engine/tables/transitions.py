@@ -1,22 +1,22 @@
 """Calls the model's Python functions, and stores their results as numbers.
 
-The package's docstring defines node, message, step, ghost and notice; `kernels.LocalArrays` documents the arrays.
+The package's docstring defines node, message, step, ghost and label; `kernels.LocalArrays` documents the arrays.
 
 A step enters the tables in three stages, each only when a search needs it:
 
-1. It is *executed* (`Tables.step`), and gets a number and a notice.
-2. The scenario sees its notice together with a ghost, and allows or forbids it (`Tables.next_ghost`).
+1. It is *executed* (`Tables.step`), and gets a number and a label.
+2. The constraint sees its label together with a ghost, and allows or forbids it (`Tables.next_ghost`).
 3. Once it is allowed somewhere, the properties of steps see it, and its *outcome* gets numbers: the next node and the
    sent messages (`Tables.outcome`).
 
-So a step that the scenario always forbids is never a violation, even if it raises, and the states behind it never
+So a step that the constraint always forbids is never a violation, even if it raises, and the states behind it never
 count.
 
 With symmetry, every value is numbered together with all its permutations, so that a kernel can permute it by a lookup.
 The model's symmetry is not trusted: every step is executed again under some permutations, the *probes*
 (`Symmetry.step_probes`). If the results do not match, that is a ModelError.
 
-The first step with a notice is its *example*. The scenario sees it in place of all other steps with that notice.
+The first step with a label is its *example*. The constraint sees it in place of all other steps with that label.
 """
 
 from collections.abc import Callable, Iterable
@@ -36,8 +36,8 @@ from raftproof.engine.tables.kernels import (
     FIRST_SEND,
     FORBIDDEN_GHOST,
     HAS_OUTCOME,
-    NO_NOTICE,
-    NOTICE,
+    LABEL,
+    NO_LABEL,
     PID,
     SEND_COUNT,
     STEP_COLUMNS,
@@ -48,9 +48,9 @@ from raftproof.engine.tables.miss_kernels import MISS_DELIVERY, MISS_GHOST, MISS
 from raftproof.engine.tables.misses import deferred_items, keys_by_kind, new_misses
 from raftproof.engine.tables.row_kernels import EMPTY, LOW_32
 from raftproof.errors import ModelError
-from raftproof.model import Deliver, Envelope, Network, NoticingScenario, Step, Value
+from raftproof.model import Deliver, Envelope, LabelledConstraint, Network, Step, Value
 from raftproof.model.properties import RAISED
-from raftproof.model.system import noticing
+from raftproof.model.system import labelled
 
 T = TypeVar("T")
 
@@ -59,7 +59,7 @@ Resolver = Callable[[Array], None]
 
 
 class ExecutedStep(NamedTuple):
-    """A step as values of the model, in the order in which scenarios and properties take them."""
+    """A step as values of the model, in the order in which constraints and properties take them."""
 
     pid: int
     before: Value
@@ -120,18 +120,18 @@ class Tables:
         self.befores = Column()  # the node that takes the step
         self._inputs: list[Value] = []
         self._sends = Column()
-        self._raising: set[int] = set()  # each is a violation as soon as the scenario allows it
+        self._raising: set[int] = set()  # each is a violation as soon as the constraint allows it
         self.state_changes = 0  # the number of outcomes in which the node changes
 
-        # By ghost, and by notice.
-        self._scenario = semantics.system.scenario
+        # By ghost, and by label.
+        self._constraint = semantics.system.constraint
         self.ghosts: Interner[Value] = Interner()
         self.permuted_ghosts = Column(permutation_count)
         self.next_ghosts = IntegerMap()
         self.ghost_changes = 0  # the number of entries of `next_ghosts` in which the ghost changes
-        self.notices: Interner[Value] = ExactInterner()
-        self._examples: list[int] = []  # notice -> its first step, which the scenario sees in place of all
-        self._probed_notices: dict[int, list[Value | None]] = {}  # example -> its notice under each probe
+        self.labels: Interner[Value] = ExactInterner()
+        self._examples: list[int] = []  # label -> its first step, which the constraint sees in place of all
+        self._probed_labels: dict[int, list[Value | None]] = {}  # example -> its label under each probe
         self._allowed: dict[tuple[int, int], bool] = {}  # the results of `allows`
 
     @property
@@ -221,8 +221,8 @@ class Tables:
 
     # From numbers to values
 
-    def combination(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
-        """Return the states of the processes and the ghost of a combination."""
+    def vector(self, row: Iterable[int]) -> tuple[tuple[Value, ...], Value]:
+        """Return the states of the processes and the ghost of a vector."""
         *nodes, ghost = (int(number) for number in row)
         return tuple(self.nodes.values[node][1] for node in nodes), self.ghosts.values[ghost]
 
@@ -311,7 +311,7 @@ class Tables:
         if step == DISABLED or step in self._raising:
             return False
         _, before, _, result = self.executed(step)
-        return bool(result.state == before and not result.sends and self.step_rows.array[step, NOTICE] == NO_NOTICE)
+        return bool(result.state == before and not result.sends and self.step_rows.array[step, LABEL] == NO_LABEL)
 
     def step(self, node: int, input: Value) -> int:
         """Return the number of a step, or DISABLED. A new step is executed, and its symmetry is verified."""
@@ -331,23 +331,23 @@ class Tables:
         probed = [ExecutedStep(pid, before, input, result), *permuted]
         for executed in probed:
             self.semantics.envelopes(executed.pid, executed.step.sends)  # raises for an unknown receiver
-        notice = NO_NOTICE if self._scenario is None else self._number_notice(probed)
-        return self._append_step(node, input, notice)
+        label = NO_LABEL if self._constraint is None else self._number_label(probed)
+        return self._append_step(node, input, label)
 
     def _new_raising_step(self, node: int, input: Value) -> int:
-        """Number a step that raised. Raises BrokenStepError if there is no scenario that could forbid it."""
-        if self._scenario is None:
+        """Number a step that raised. Raises BrokenStepError if there is no constraint that could forbid it."""
+        if self._constraint is None:
             raise BrokenStepError(RAISED, node, input)
-        own_notice = self.notices.number(object())  # there is no result from which the scenario could take one
-        step = self._append_step(node, input, own_notice)
+        own_label = self.labels.number(object())  # there is no result from which the constraint could take one
+        step = self._append_step(node, input, own_label)
         self._raising.add(step)
         self._examples.append(step)
         return step
 
-    def _append_step(self, node: int, input: Value, notice: int) -> int:
+    def _append_step(self, node: int, input: Value, label: int) -> int:
         row = [0] * STEP_COLUMNS
         row[AFTER] = UNKNOWN
-        row[NOTICE] = notice
+        row[LABEL] = label
         row[PID], _ = self.nodes.values[node]
         self.befores.append(node)
         self._inputs.append(input)
@@ -362,32 +362,32 @@ class Tables:
             self.symmetry.refuse(f"process {pid} in {state!r} does with {input!r} other than its permutations")
         return permuted
 
-    def _number_notice(self, probed: list[ExecutedStep]) -> int:
-        """Return the number of a new step's notice. `probed` is that step itself, and then under each probe.
+    def _number_label(self, probed: list[ExecutedStep]) -> int:
+        """Return the number of a new step's label. `probed` is that step itself, and then under each probe.
 
-        A plain scenario may read anything in a step, so each step is its own notice.
+        A plain constraint may read anything in a step, so each step is its own label.
         """
         step = self.step_rows.count
-        if not isinstance(self._scenario, NoticingScenario):
+        if not isinstance(self._constraint, LabelledConstraint):
             self._examples.append(step)
-            return self.notices.number(step)
-        noticed = [self._scenario.notice(*executed) for executed in probed]
-        notice = NO_NOTICE if noticed[0] is None else self.notices.number(noticed[0])
-        is_new_notice = notice == len(self._examples)
-        if is_new_notice:
+            return self.labels.number(step)
+        labels = [self._constraint.label(*executed) for executed in probed]
+        label = NO_LABEL if labels[0] is None else self.labels.number(labels[0])
+        is_new_label = label == len(self._examples)
+        if is_new_label:
             self._examples.append(step)
-            self._probed_notices[step] = noticed
-        # The scenario sees only the example of a notice. So this step must agree with it under each probe too.
-        expected = [None] * len(noticed) if notice == NO_NOTICE else self._probed_notices[self._examples[notice]]
-        if noticed != expected:
-            self._refuse_scenario(probed[0])
-        return notice
+            self._probed_labels[step] = labels
+        # The constraint sees only the example of a label. So this step must agree with it under each probe too.
+        expected = [None] * len(labels) if label == NO_LABEL else self._probed_labels[self._examples[label]]
+        if labels != expected:
+            self._refuse_constraint(probed[0])
+        return label
 
-    # Stage 2: the scenario
+    # Stage 2: the constraint
 
-    def next_ghost(self, ghost: int, notice: int) -> int:
-        """Return the ghost after a step with this notice, or FORBIDDEN_GHOST."""
-        key = (ghost << 32) | notice
+    def next_ghost(self, ghost: int, label: int) -> int:
+        """Return the ghost after a step with this label, or FORBIDDEN_GHOST."""
+        key = (ghost << 32) | label
         if self.next_ghosts[key] == EMPTY:
             self._compute_ghost(key)
         return self.next_ghosts[key]
@@ -402,54 +402,54 @@ class Tables:
             permuted = self.ghosts.values[self.permuted_ghosts.array[ghost, permutation]]
             expected = None if after is None else self.symmetry.value(after, self.symmetry.permutations[permutation])
             if self._observe(permuted, example, probe) != expected:
-                self._refuse_scenario(self.executed(example))
+                self._refuse_constraint(self.executed(example))
         self.next_ghosts.add(key, FORBIDDEN_GHOST if after is None else self.ghost(after))
         if after not in (None, before):
             self.ghost_changes += 1
 
     def _observe(self, ghost: Value, example: int, probe: int) -> Value | None:
-        """Show a step to the scenario, permuted by `_probes[probe]`; return the next ghost, None if it is forbidden."""
-        assert self._scenario is not None
+        """Show a step to the constraint, permuted by `_probes[probe]`; return the next ghost, None if forbidden."""
+        assert self._constraint is not None
         if example in self._raising:
             pid, before, input, _ = self.executed(example, self._probes[probe])
-            return None if noticing(self._scenario).forbids(ghost, pid, before, input) else ghost
-        if isinstance(self._scenario, NoticingScenario):
-            notice = self._probed_notices[example][probe]
-            return ghost if notice is None else ghost_after(self._scenario.update(ghost, notice))
-        return ghost_after(self._scenario.observe(ghost, *self.executed(example, self._probes[probe])))
+            return None if labelled(self._constraint).forbids(ghost, pid, before, input) else ghost
+        if isinstance(self._constraint, LabelledConstraint):
+            label = self._probed_labels[example][probe]
+            return ghost if label is None else ghost_after(self._constraint.update(ghost, label))
+        return ghost_after(self._constraint.observe(ghost, *self.executed(example, self._probes[probe])))
 
-    def _refuse_scenario(self, executed: ExecutedStep) -> NoReturn:
-        self.symmetry.refuse(f"the scenario tells process {executed.pid} from others after {executed.input!r}")
+    def _refuse_constraint(self, executed: ExecutedStep) -> NoReturn:
+        self.symmetry.refuse(f"the constraint tells process {executed.pid} from others after {executed.input!r}")
 
-    def allows(self, ghost: int, notice: int) -> bool:
-        """Return whether the scenario would allow a notice under a ghost, without numbering the next ghost.
+    def allows(self, ghost: int, label: int) -> bool:
+        """Return whether the constraint would allow a label under a ghost, without numbering the next ghost.
 
-        The two may never meet in a real behaviour. So if the scenario raises for them, the step counts as allowed.
+        The two may never meet in a real behaviour. So if the constraint raises for them, the step counts as allowed.
         """
-        key = (ghost, notice)
+        key = (ghost, label)
         if key not in self._allowed:
             try:
-                self._allowed[key] = self._observe(self.ghosts.values[ghost], self._examples[notice], 0) is not None
+                self._allowed[key] = self._observe(self.ghosts.values[ghost], self._examples[label], 0) is not None
             except MemoryError:
                 raise
             except Exception:
                 self._allowed[key] = True
         return self._allowed[key]
 
-    def permuted_notices(self, notices: Iterable[int]) -> Array:
-        """Return a table [notice, permutation] -> notice. Only these notices are filled in; all else is NO_NOTICE."""
+    def permuted_labels(self, labels: Iterable[int]) -> Array:
+        """Return a table [label, permutation] -> label. Only these labels are filled in; all else is NO_LABEL."""
         permutation_count = len(self.symmetry.permutations)
-        table = np.full((len(self.notices), permutation_count), NO_NOTICE, np.int32)
-        for notice in notices:
-            assert isinstance(self._scenario, NoticingScenario)
-            table[notice, 0] = notice
-            example = self._examples[notice]
+        table = np.full((len(self.labels), permutation_count), NO_LABEL, np.int32)
+        for label in labels:
+            assert isinstance(self._constraint, LabelledConstraint)
+            table[label, 0] = label
+            example = self._examples[label]
             if example in self._raising:
                 continue
             _, _, input, result = self.executed(example)
             for permutation in range(1, permutation_count):
                 permuted = self._verify_permuted(int(self.befores.array[example]), input, result, permutation)
-                table[notice, permutation] = self.notices.find(self._scenario.notice(*permuted))
+                table[label, permutation] = self.labels.find(self._constraint.label(*permuted))
         return table
 
     # Stage 3: outcomes

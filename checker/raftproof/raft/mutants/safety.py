@@ -102,7 +102,7 @@ class NeverPersistVote(Raft):
 
 @mutant(
     properties.ELECTION_SAFETY,
-    Bounds(terms=1, entries=0, crashes=1, torn_steps=True),
+    Bounds(terms=1, entries=0, crashes=1, crash_points=True),
     "hashicorp/raft #661 (two writes, a crash between them)",
     "Restart",
 )
@@ -124,7 +124,7 @@ class PersistVoteLater(Raft):
 
 @mutant(
     properties.ELECTION_SAFETY,
-    Bounds(terms=1, entries=0, crashes=1, torn_steps=True),
+    Bounds(terms=1, entries=0, crashes=1, crash_points=True),
     "the paper's Figure 2, State",
     "Restart",
 )

@@ -4,7 +4,7 @@
 - `refinement`: every step is a sequence of actions of the specification.
 - `contract`: the outputs of every step are those that the driver needs.
 - `progress`, `availability`: the cluster can go on from every state. They are slow, and checked only on request.
-- `witnesses`: situations that a check must reach.
+- `reachability`: situations that a check must reach.
 """
 
 from raftimpl.core.raft import Raft
@@ -15,8 +15,8 @@ from raftproof.raft.properties.availability import availability_property
 from raftproof.raft.properties.contract import contract_properties
 from raftproof.raft.properties.invariants import CORE_INVARIANTS, STATE_INVARIANTS, acknowledged_writes_are_never_lost
 from raftproof.raft.properties.progress import progress_property
+from raftproof.raft.properties.reachability import REACHABILITY, reachability_of_changes
 from raftproof.raft.properties.refinement import refines
-from raftproof.raft.properties.witnesses import WITNESSES, witnesses_of_changes
 from raftspec import properties
 
 DEFAULT = Bounds()
@@ -70,7 +70,7 @@ SAFETY = safety()
 
 
 def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
-    """Return all properties within these bounds: safety properties and possible witnesses.
+    """Return all properties within these bounds: safety properties and possible reachability properties.
 
     Args:
         bounds: The bounds of the check.
@@ -85,5 +85,5 @@ def raft_properties(bounds: Bounds) -> tuple[Property, ...]:
         (True, False)
     """
     checked = [each for each in safety(bounds) if bounds.reads or each.name != properties.LINEARIZABLE_READS.name]
-    witnesses = (*WITNESSES, *witnesses_of_changes(bounds.servers))
-    return (*checked, *(witness.property for witness in witnesses if witness.possible(bounds)))
+    situations = (*REACHABILITY, *reachability_of_changes(bounds.servers))
+    return (*checked, *(each.property for each in situations if each.possible(bounds)))

@@ -91,7 +91,7 @@ class Survivor(NonRaisingServer):
 
 
 class OneNewWrite:
-    """The scenario after the failure. The ghost says whether the new write was requested."""
+    """The constraint after the failure. The ghost says whether the new write was requested."""
 
     initial = False
 
@@ -110,7 +110,7 @@ class Continuations:
 
     def __init__(self, bounds: Bounds, variant: type[Raft], tick: Callable[[], None]) -> None:
         survivor = Survivor(bounds.raft(variant), bounds)
-        self._semantics = Semantics(System([survivor] * bounds.all_servers, scenario=OneNewWrite()))
+        self._semantics = Semantics(System([survivor] * bounds.all_servers, constraint=OneNewWrite()))
         self._tick = tick
         self.hopeless: set[GlobalState] = set()
         """Fully explored states that cannot reach the goal, with all their successors."""

@@ -14,9 +14,9 @@ from raftproof.model import Deliver, Property, always_step
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import (
-    Announcement,
     Crash,
     Node,
+    NondeterministicChoice,
     applied_after,
     changed,
     entries_in,
@@ -225,7 +225,7 @@ CLAUSES: dict[properties.RaftProperty, Clause] = {
     properties.FLOW_IS_CONTROLLED: flow_is_controlled,
 }
 
-NOT_OF_THE_CORE = Crash | Announcement
+NOT_OF_THE_CORE = Crash | NondeterministicChoice
 
 
 def contract_properties(bounds: Bounds) -> list[Property]:

@@ -14,7 +14,7 @@ from raftimpl.core.types import Step as CoreStep
 from raftproof.model import Deliver, Property, Scope, always, always_step
 from raftproof.model.properties import Predicate, View
 from raftproof.raft.bounds import Bounds
-from raftproof.raft.process import Announcement, Crash, ModelInput, Node, members_in
+from raftproof.raft.process import Crash, ModelInput, Node, NondeterministicChoice, members_in
 from raftproof.raft.properties.views import (
     LeaderView,
     applied,
@@ -135,7 +135,7 @@ def core_invariant(
         server = step.state.server
         if server is before.server and not step.outputs:
             return True  # nothing happened, so nothing broke
-        crashes = isinstance(input, Crash | Announcement) or before.crash_after is not None
+        crashes = isinstance(input, Crash | NondeterministicChoice) or before.crash_after is not None
         return (crashes and not also_across_crashes) or holds(before.server, CoreStep(server, step.outputs))
 
     return always_step(name, predicate, source=properties.CATALOGUE[name].description, symmetric=True)

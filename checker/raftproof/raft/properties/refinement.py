@@ -28,7 +28,7 @@ from raftproof.oracle.log import Log, LogEntry
 from raftproof.oracle.sequence import ActionSequence
 from raftproof.oracle.server import AppliedConfiguration, Server
 from raftproof.oracle.steps import TraceConfiguration, TraceState, TraceStep
-from raftproof.raft.process import Announcement, Crash, Lost, ModelInput, Node, entries_in, whole
+from raftproof.raft.process import Crash, Lost, ModelInput, Node, NondeterministicChoice, entries_in, whole
 from raftproof.raft.properties.reads import ReadValidator, involves_reads
 from raftproof.raft.symmetry import permute_message, permute_server
 from raftspec import properties
@@ -68,11 +68,11 @@ def observed(before: Node, input: ModelInput | Deliver, step: Step) -> Observed:
     if isinstance(input, Crash):
         return Observed(before.server, None, before.server, (), after.server)
     received = core.Receive(input.sender, input.message) if isinstance(input, Deliver) else None  # type: ignore[arg-type]
-    if before.crash_after is None or isinstance(input, Announcement):
+    if before.crash_after is None or isinstance(input, NondeterministicChoice):
         return Observed(before.server, received, after.server, sends, None)
     *done, lost = step.outputs
     assert isinstance(lost, Lost)
-    known = trace.known_of_torn_step(before.server, lost.server, after.disk, done)  # type: ignore[arg-type]
+    known = trace.known_at_crash_point(before.server, lost.server, after.disk, done)  # type: ignore[arg-type]
     return Observed(before.server, received if known is lost.server else None, known, sends, after.server)
 
 

@@ -1,6 +1,6 @@
 """Views: the part of a server or of the history that a predicate depends on.
 
-A predicate is evaluated once for each distinct view, not once for each combination of states. The less a view shows,
+A predicate is evaluated once for each distinct view, not once for each vector of states. The less a view shows,
 the faster the check.
 """
 

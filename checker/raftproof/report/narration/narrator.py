@@ -24,7 +24,7 @@ class Narrator:
     """Narrates behaviours. A subclass that knows the model overrides the methods at the end.
 
     The invariants among `properties` are evaluated in every step, so that each fault is noted where it happens. With
-    `ghost`, the changes of the scenario's ghost are among the effects of a step.
+    `ghost`, the changes of the constraint's ghost are among the effects of a step.
     """
 
     footer = ""

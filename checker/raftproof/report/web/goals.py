@@ -13,18 +13,29 @@ from raftproof.engine import GlobalState, Result, check
 from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError
-from raftproof.model import START, Network, NoticingScenario, Property, Scenario, Send, Step, System, Value, always
+from raftproof.model import (
+    START,
+    ActionConstraint,
+    LabelledConstraint,
+    Network,
+    Property,
+    Send,
+    Step,
+    System,
+    Value,
+    always,
+)
 from raftproof.model.networks import in_flight
-from raftproof.model.system import is_hashable, noticing
+from raftproof.model.system import is_hashable, labelled
 from raftproof.report.narration.narrator import arguments_after, note_if_false
 from raftproof.report.web.system_explorer import Explorer
 from raftproof.wording import counted
 
 QUICK_STATES = 50_000
-"""The limit of the first exact search."""
+"""The limit of the first BFS."""
 
 MAX_SHORTEST_STATES = 2_000_000
-"""The limit of the exact search that shortens a way of covering mode."""
+"""The limit of the BFS that shortens a way of subsumption mode."""
 
 MAX_STATES = 10_000_000
 MAX_MEMORY_BYTES = 4 * 2**30
@@ -83,7 +94,7 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progre
         steps = counted(found.length, "step")
         if not found.length:
             way = "true here already"
-        elif result.mode == "exact":
+        elif result.mode == "bfs":
             way = f"a shortest way has {steps}"
         else:
             way = f"a way has {steps}; there may be a shorter one"
@@ -95,15 +106,15 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progre
 
 
 def search(system: System, never: Property, progress: Callable[[Progress], None] | None) -> Result:
-    """Use exact mode for a shortest way, and covering mode to find out fast whether there is any."""
+    """Use bfs mode for a shortest way, and subsumption mode to find out fast whether there is any."""
     run = partial(check, system, [never], max_memory=MAX_MEMORY_BYTES, progress=progress)
     if system.network is not Network.DUPLICATING:
-        return run(mode="exact", max_states=MAX_STATES)
-    result = run(mode="exact", max_states=QUICK_STATES)
+        return run(mode="bfs", max_states=MAX_STATES)
+    result = run(mode="bfs", max_states=QUICK_STATES)
     if not str(result.limit).startswith("max_states"):
         return result
-    result = run(mode="covering", max_states=MAX_STATES)
-    shortest = run(mode="exact", max_states=MAX_SHORTEST_STATES) if result.counterexample else result
+    result = run(mode="subsumption", max_states=MAX_STATES)
+    shortest = run(mode="bfs", max_states=MAX_SHORTEST_STATES) if result.counterexample else result
     return shortest if shortest.counterexample else result
 
 
@@ -212,19 +223,19 @@ def resumed(system: System, state: GlobalState) -> System:
     processes = [NonRaisingProcess(process) for process in system.processes]
     for process in processes:
         process.initial = start
-    scenario = None if system.scenario is None else ResumedScenario(system.scenario, state.ghost)
-    return replace(system, processes=processes, scenario=scenario, permute=None)
+    constraint = None if system.constraint is None else ResumedConstraint(system.constraint, state.ghost)
+    return replace(system, processes=processes, constraint=constraint, permute=None)
 
 
-class ResumedScenario(NoticingScenario):
-    """A scenario that continues with a ghost. It has already seen the messages of the start."""
+class ResumedConstraint(LabelledConstraint):
+    """A constraint that continues with a ghost. It has already seen the messages of the start."""
 
-    def __init__(self, inner: Scenario, ghost: Value) -> None:
-        self._inner = noticing(inner)
+    def __init__(self, inner: ActionConstraint, ghost: Value) -> None:
+        self._inner = labelled(inner)
         self.initial = ghost
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Value:
-        return None if input is START else self._inner.notice(pid, before, input, step)
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Value:
+        return None if input is START else self._inner.label(pid, before, input, step)
 
-    def update(self, ghost: Any, notice: Any) -> Value:
-        return self._inner.update(ghost, notice)
+    def update(self, ghost: Any, label: Any) -> Value:
+        return self._inner.update(ghost, label)

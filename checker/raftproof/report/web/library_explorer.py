@@ -105,7 +105,7 @@ def note_sends(sent: Sent, source: int, sender: int, step: Step | None) -> None:
 def bounds_around(schedule: SavedSchedule) -> Bounds:
     """Return bounds that allow the events of a schedule, and one more term, write and crash."""
     counts = Counter(event.do for event in schedule.events)
-    torn_steps = sum(event.crash_after is not None for event in schedule.events)
+    crash_points = sum(event.crash_after is not None for event in schedule.events)
     options: dict[str, Any] = {} if schedule.options.batch is None else {"batch": schedule.options.batch}
     return Bounds(
         servers=len(schedule.servers) - len(schedule.spares),
@@ -114,8 +114,8 @@ def bounds_around(schedule: SavedSchedule) -> Bounds:
         pre_vote=schedule.options.pre_vote,
         terms=1 + max((step.state.term for step in schedule.trace), default=0),
         entries=1 + counts["propose"],
-        crashes=1 + counts["crash"] + torn_steps,
-        torn_steps=torn_steps > 0,
+        crashes=1 + counts["crash"] + crash_points,
+        crash_points=crash_points > 0,
         heartbeats=counts["heartbeat"],
         reads=counts["read"],
         forwarding=True,

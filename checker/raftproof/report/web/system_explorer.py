@@ -24,7 +24,7 @@ class Explorer:
         self.semantics = Semantics(system, MAX_CACHED)
         self.narrator = narrator or Narrator(properties)
         self.names = [self.narrator.labels.process(pid) for pid in range(len(system.processes))]
-        self._witnesses = [each for each in properties if each.kind is Kind.SOMETIMES]
+        self._reachability = [each for each in properties if each.kind is Kind.SOMETIMES]
 
     def cursor(self, address: str) -> Cursor:
         """Return the end of a behaviour. Raises UsageError if it is not possible."""
@@ -56,8 +56,8 @@ class Explorer:
 
     def goals(self) -> dict[str, Property]:
         """Return the named conditions, each as the invariant that it never occurs."""
-        witnesses = {witness.name: never(witness) for witness in self._witnesses}
-        return witnesses | {f"{invariant.name} is violated": invariant for invariant in self.narrator.invariants}
+        situations = {situation.name: never(situation) for situation in self._reachability}
+        return situations | {f"{invariant.name} is violated": invariant for invariant in self.narrator.invariants}
 
     def suggestions(self) -> list[str]:
         return list(self.goals())
@@ -79,5 +79,5 @@ def order_of_option(step: NarratedStep) -> tuple[int, bool, int]:
     return step.lane, step.message is None, step.message or 0
 
 
-def never(witness: Property) -> Property:
-    return replace(witness, kind=Kind.ALWAYS, function=lambda *seen: not witness.says(*seen))
+def never(situation: Property) -> Property:
+    return replace(situation, kind=Kind.ALWAYS, function=lambda *seen: not situation.says(*seen))

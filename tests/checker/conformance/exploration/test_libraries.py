@@ -11,7 +11,7 @@ from raftimpl.core.raft import Raft
 from raftproof.cli.check.library import library_total
 from raftproof.conformance.lockstep.protocol import AdapterError
 from raftproof.conformance.lockstep.reference_adapter import ReferenceAdapter, ReferenceServer
-from raftproof.engine.partitions import combined
+from raftproof.engine.case_split import combined
 from raftproof.model import Network
 from raftproof.raft import Bounds
 from tests.checker.conformance.exploration.support import TINY, adapter_of, explored
@@ -102,13 +102,13 @@ class WritesTwice(ReferenceServer):
 
 
 def test_a_crash_between_two_writes_is_no_violation() -> None:
-    result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, torn_steps=True, candidates={1: 0}))
+    result = explored(adapter_of(WritesTwice), with_fields(TINY, crashes=1, crash_points=True, candidates={1: 0}))
     assert result.verdict == "holds", result.doubt
 
 
 def test_forwarded_writes_are_bounded() -> None:
     bounds = with_fields(TINY, entries=1, forwarding=True, network=Network.UNORDERED)
-    assert explored(ReferenceAdapter(), bounds, mode="exact").verdict == "holds"
+    assert explored(ReferenceAdapter(), bounds, mode="bfs").verdict == "holds"
 
 
 def test_a_snapshot_without_its_entries_is_a_fault_of_the_adapter() -> None:

@@ -14,7 +14,7 @@ from tests.checker.conformance.mutants import UNSAFE
 from tests.support.marks import thorough_except
 
 CORRECT = {
-    "crashes": Bounds(terms=1, entries=0, crashes=1, torn_steps=True, candidates={1: 0}),
+    "crashes": Bounds(terms=1, entries=0, crashes=1, crash_points=True, candidates={1: 0}),
     "snapshots": Bounds(terms=1, entries=0, compactions=1, heartbeats=1, candidates={1: 0}),
     "reads": Bounds(servers=2, terms=1, entries=1, reads=1, forwarding=True, candidates={1: 0}),
     "members": Bounds(servers=1, terms=1, entries=0, changes=2, spares=1, learners=True),
@@ -33,8 +33,8 @@ def test_the_reference_holds(subject: str) -> None:
 @pytest.mark.parametrize("symmetry", [True, False])
 def test_the_states_are_those_of_the_direct_model(network: Network, symmetry: bool) -> None:
     bounds = Bounds(servers=2, terms=1, entries=0, network=network)
-    direct = check(raft_system(bounds), [], mode="exact", symmetry=symmetry)
-    result = explored(ReferenceAdapter(), bounds, mode="exact", symmetry=symmetry)
+    direct = check(raft_system(bounds), [], mode="bfs", symmetry=symmetry)
+    result = explored(ReferenceAdapter(), bounds, mode="bfs", symmetry=symmetry)
     assert (result.verdict, result.states, result.symmetry) == ("holds", direct.states, symmetry)
 
 
@@ -62,9 +62,7 @@ def test_an_unsafe_mutant_is_violated(name: str) -> None:
 @pytest.mark.parametrize("network", Network)
 def test_without_refinement_the_harm_is_shown(network: Network) -> None:
     adapter = ReferenceAdapter(MUTANTS["half-rounded-up"].variant)
-    result = explored(
-        adapter, Bounds(servers=2, terms=1, entries=0, network=network), ["election-safety"], mode="exact"
-    )
+    result = explored(adapter, Bounds(servers=2, terms=1, entries=0, network=network), ["election-safety"], mode="bfs")
     assert result.counterexample is not None
     assert result.counterexample.violated == "Election Safety"
     assert result.schedule is not None

@@ -21,13 +21,13 @@ from raftproof import (
     describe,
 )
 from raftproof.engine import Unused
-from raftproof.engine.audit.unused import label_of
-from raftproof.engine.covering import search
+from raftproof.engine.audit.unused import group_name
+from raftproof.engine.subsumption import search
 from raftproof.errors import ModelError
-from raftproof.model.system import noticing
+from raftproof.model.system import labelled
 from raftproof.raft import Bounds, raft_system
 from raftproof.report import PlainLabels, result_document
-from tests.support.models.small import Observer, Rules, every_engine, every_mode, is_violated, run
+from tests.support.models.small import FunctionConstraint, Rules, every_engine, every_mode, is_violated, run
 
 # State outside the states
 
@@ -102,7 +102,7 @@ def test_a_process_that_keeps_state_outside_its_state_is_refused(create: Any, en
 
 
 @every_engine
-def test_so_is_a_scenario(engine: str) -> None:
+def test_so_is_a_constraint(engine: str) -> None:
     class OnlyTheFirst:
         initial = 0
 
@@ -110,7 +110,7 @@ def test_so_is_a_scenario(engine: str) -> None:
             return ghost if vars(self).setdefault("first", input) == input else FORBID
 
     with pytest.raises(ModelError, match=r"the model changes OnlyTheFirst\.first"):
-        run(engine, System([Voter()] * 2, scenario=OnlyTheFirst()), [AGREEMENT])
+        run(engine, System([Voter()] * 2, constraint=OnlyTheFirst()), [AGREEMENT])
 
 
 @every_engine
@@ -165,10 +165,10 @@ def one_follows(count: int, pid: int, before: Any, input: Any, step: Step) -> An
     return count if count <= 1 else FORBID
 
 
-@pytest.mark.parametrize("mode", ["covering", "exact", "merging"])
+@pytest.mark.parametrize("mode", ["subsumption", "bfs", "abstraction"])
 @pytest.mark.parametrize("count", [5, 6])
 def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) -> None:
-    symmetric = System([Follower(count, None)] * count, scenario=Observer(one_follows), permute=rename)
+    symmetric = System([Follower(count, None)] * count, constraint=FunctionConstraint(one_follows), permute=rename)
     assert not is_violated(mode, symmetric)
     for odd in [(1, 2), (2, 0), (3, 4), (4, 2)]:
 
@@ -177,15 +177,15 @@ def test_every_permutation_of_many_processes_is_verified(count: int, mode: str) 
 
         for system in (
             replace(symmetric, processes=[Follower(count, odd)] * count),
-            replace(symmetric, scenario=Observer(forbids_one)),
-            replace(symmetric, scenario=noticing(Observer(forbids_one))),
+            replace(symmetric, constraint=FunctionConstraint(forbids_one)),
+            replace(symmetric, constraint=labelled(FunctionConstraint(forbids_one))),
         ):
             with pytest.raises(ModelError, match="permute declares the processes interchangeable"):
                 run(mode, system)
 
 
 @pytest.mark.parametrize("odd", [(0, 1), (0, 2), (1, 0), (1, 2), (2, 0), (2, 1)])
-def test_a_message_that_covering_mode_ignores_is_verified_too(odd: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_message_that_subsumption_mode_ignores_is_verified_too(odd: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     class Greeter(Follower):
         def step(self, state: Any, input: Any) -> Any:
             if isinstance(input, Deliver):
@@ -194,7 +194,7 @@ def test_a_message_that_covering_mode_ignores_is_verified_too(odd: Any, monkeypa
 
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
     with pytest.raises(ModelError, match="other than its permutations"):
-        check(System([Greeter(3, None)] * 3, permute=rename), [], mode="covering")
+        check(System([Greeter(3, None)] * 3, permute=rename), [], mode="subsumption")
 
 
 # Unused inputs and messages
@@ -209,8 +209,8 @@ def test_inputs_and_messages_without_any_effect_are_reported(mode: str) -> None:
             "done": {"!release": Step("new"), "!ask": Step("done", (), ("answer",)), "!wait": DEFER, "works": None},
         },
     )
-    scenario = Observer(lambda ghost, pid, before, input, step: FORBID if input == "crashes" else ghost)
-    result = run(mode, System([process], scenario=scenario))
+    constraint = FunctionConstraint(lambda ghost, pid, before, input, step: FORBID if input == "crashes" else ghost)
+    result = run(mode, System([process], constraint=constraint))
     inputs = [Unused("Rules", "input", name) for name in ("'crashes'", "'disabled'", "'idles'")]
     assert result.verdict == "holds"
     assert result.unused == (*inputs, Unused("Rules", "message", "'relase'"), Unused("Rules", "message", "'wait'"))
@@ -220,7 +220,7 @@ def test_inputs_and_messages_without_any_effect_are_reported(mode: str) -> None:
 
 @every_mode
 def test_a_message_is_unused_if_it_always_comes_too_late(mode: str, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both "a" and "b" are used, although covering mode need not deliver both."""
+    """Both "a" and "b" are used, although subsumption mode need not deliver both."""
     monkeypatch.setattr(search, "FIRST_GUESS_AT", 1)
     sender = Rules(
         0,
@@ -250,7 +250,7 @@ class Vote:
 
 
 def test_values_count_by_kind() -> None:
-    kinds = map(label_of, ["stop", ("vote", 3), Tagged(Phase.PREPARE, 3), Vote(3), 3])
+    kinds = map(group_name, ["stop", ("vote", 3), Tagged(Phase.PREPARE, 3), Vote(3), 3])
     assert list(kinds) == ["'stop'", "('vote', ...)", "Tagged(Phase.PREPARE, ...)", "Vote", "int"]
 
 
@@ -263,8 +263,8 @@ def test_nothing_is_called_unused_after_a_limit_or_in_raft() -> None:
 @every_mode
 @pytest.mark.parametrize("rules", [{}, {0: {"idles": Step(0), "disabled": None, "forbidden": Step(1)}}])
 def test_a_model_without_a_transition_is_vacuous(rules: Any, mode: str) -> None:
-    scenario = Observer(lambda ghost, pid, before, input, step: FORBID if input == "forbidden" else ghost)
-    system = System([Rules(0, rules)], scenario=scenario)
+    constraint = FunctionConstraint(lambda ghost, pid, before, input, step: FORBID if input == "forbidden" else ghost)
+    system = System([Rules(0, rules)], constraint=constraint)
     with pytest.raises(VerificationError, match=r"VACUOUS(.|\n)*the model has no transition"):
         assert_holds(run(mode, system, [always("Zero", lambda state: state == 0)]))
     assert is_violated(mode, system, [always("One", lambda state: state == 1)])

@@ -18,7 +18,7 @@ from raftproof.engine.audit.determinism import in_reverse
 from raftproof.errors import ModelError
 from raftproof.raft.process import Node
 
-MODES: list[Mode] = ["reference", "exact", "covering"]
+MODES: list[Mode] = ["reference", "bfs", "subsumption"]
 
 
 class Model:
@@ -115,7 +115,7 @@ def test_a_random_walk_that_cannot_be_repeated_says_so() -> None:
 
 
 class Chance:
-    """A scenario whose ghost depends on chance."""
+    """A constraint whose ghost depends on chance."""
 
     initial = 0
 
@@ -124,12 +124,12 @@ class Chance:
 
 
 @pytest.mark.parametrize("mode", MODES)
-def test_a_scenario_must_be_deterministic_too(mode: Mode) -> None:
-    with pytest.raises(ModelError, match="the scenario is not deterministic"):
-        check(System([Model(lambda state: Step(state))], scenario=Chance()), [], mode=mode)
+def test_a_constraint_must_be_deterministic_too(mode: Mode) -> None:
+    with pytest.raises(ModelError, match="the constraint is not deterministic"):
+        check(System([Model(lambda state: Step(state))], constraint=Chance()), [], mode=mode)
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact"])
+@pytest.mark.parametrize("mode", ["reference", "bfs"])
 @pytest.mark.parametrize("network", Network)
 def test_the_order_in_which_messages_are_sent_to_different_processes_does_not_matter(network: Any, mode: Mode) -> None:
     model = Model(
@@ -179,11 +179,11 @@ class Counter:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_every_step_is_repeated(mode: Mode) -> None:
-    """Covering mode also executes deliveries that never happen: "ask" when locked."""
+    """Subsumption mode also executes deliveries that never happen: "ask" when locked."""
     receiver = Counter()
     check(System([Sender(), receiver]), [], mode=mode)
     never = ((True, 5), Deliver(0, "ask"))
-    assert (never in receiver.calls) == (mode == "covering")
+    assert (never in receiver.calls) == (mode == "subsumption")
     assert min(receiver.calls.values()) > 1
 
 

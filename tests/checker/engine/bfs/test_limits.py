@@ -1,4 +1,4 @@
-"""At the memory limit and on Ctrl-C, the exact explorer stops without a wrong verdict."""
+"""At the memory limit and on Ctrl-C, the BFS stops without a wrong verdict."""
 
 import threading
 import time
@@ -9,7 +9,7 @@ import pytest
 from raftproof import Result, check, recoverable
 from raftproof.budget import Budget, Limits, MemoryLimitError, peak_memory
 from raftproof.engine.bfs import recovery
-from raftproof.engine.bfs.search import ExactSearch
+from raftproof.engine.bfs.search import BfsSearch
 from raftproof.engine.bfs.shards import Shard
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.tables.transitions import Tables
@@ -20,13 +20,13 @@ WORKERS = pytest.mark.parametrize("workers", [1, 2])
 
 
 def run(workers: int = 1, **limits: Any) -> Result:
-    return check(monoraft(), [], mode="exact", symmetry=False, workers=workers, **limits)
+    return check(monoraft(), [], mode="bfs", symmetry=False, workers=workers, **limits)
 
 
 def assert_cut_short(result: Result, limit: str) -> None:
     assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, limit)
     assert 0 < result.states < STATES
-    assert result.local_tuples > 0
+    assert result.local_vectors > 0
 
 
 def raising(error: BaseException, after: int = 0) -> Any:
@@ -59,7 +59,7 @@ def test_an_allocation_beyond_the_memory_limit_is_refused() -> None:
 
 def test_shards_ask_before_they_grow() -> None:
     asked: list[int] = []
-    search = ExactSearch(monoraft(), [], SearchOptions(symmetry=False, workers=1))
+    search = BfsSearch(monoraft(), [], SearchOptions(symmetry=False, workers=1))
     search.shards = [Shard(3, asked.append) for _ in search.shards]
     search.run()
     assert search.states == STATES
@@ -68,7 +68,7 @@ def test_shards_ask_before_they_grow() -> None:
 
 
 @WORKERS
-@pytest.mark.parametrize(("owner", "name"), [(Shard, "absorb"), (Tables, "resolve"), (ExactSearch, "expand")])
+@pytest.mark.parametrize(("owner", "name"), [(Shard, "absorb"), (Tables, "resolve"), (BfsSearch, "expand")])
 def test_no_memory_left(owner: type, name: str, workers: int, monkeypatch: pytest.MonkeyPatch) -> None:
     whole = getattr(owner, name)
     fail = raising(MemoryError(), after=40)
@@ -118,7 +118,7 @@ CUTS = [(KeyboardInterrupt(), "interrupted"), (MemoryError(), "out of memory")]
 def test_cut_short_while_looking_backwards(error: BaseException, limit: str, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recovery, "has_goal", raising(error))
     goal = recoverable("Can be a leader", lambda server: server.role == "L")
-    result = check(monoraft(2, 2, 0), [goal], mode="exact")
+    result = check(monoraft(2, 2, 0), [goal], mode="bfs")
     assert (result.verdict, result.complete, result.limit) == ("inconclusive", False, limit)
     assert result.properties[0].verdict == "inconclusive"
 
@@ -127,5 +127,5 @@ def test_no_memory_to_look_backwards(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(recovery, "BYTES_WHILE_SORTED", 2**40)
     goal = recoverable("Can be a leader", lambda server: server.role == "L")
     most = peak_memory() + 2**30
-    result = check(monoraft(2, 2, 0), [goal], mode="exact", max_memory=most)
+    result = check(monoraft(2, 2, 0), [goal], mode="bfs", max_memory=most)
     assert (result.verdict, result.limit) == ("inconclusive", f"max_memory={most}")

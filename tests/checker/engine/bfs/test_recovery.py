@@ -38,7 +38,7 @@ class Caller:
 REACHED = recoverable("Reached", lambda states, ghost: states[1] == "reached", over="cluster")
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact"])
+@pytest.mark.parametrize("mode", ["reference", "bfs"])
 def test_a_message_that_may_still_arrive_is_no_recovery(mode: Mode) -> None:
     assert check(System([Caller(True)] * 2), [REACHED], mode=mode).verdict == "holds"
     found = check(System([Caller(False)] * 2), [REACHED], mode=mode).counterexample
@@ -48,7 +48,7 @@ def test_a_message_that_may_still_arrive_is_no_recovery(mode: Mode) -> None:
     assert text.endswith("Step 1: if all messages are lost now, the goal can never be reached again")
 
 
-@pytest.mark.parametrize("mode", ["reference", "exact"])
+@pytest.mark.parametrize("mode", ["reference", "bfs"])
 @pytest.mark.parametrize("network", [Network.UNORDERED, Network.FIFO])
 def test_where_nothing_is_lost_a_message_that_will_arrive_is(network: Network, mode: Mode) -> None:
     for lossy, verdict in ((False, "holds"), (True, "violated")):
@@ -95,4 +95,4 @@ def test_all_engines_agree_with_a_forward_search_from_every_state(system: System
     if expected == "holds" and len(states) == 1:
         expected = "vacuous"
     assert check(system, [goal], mode="reference").verdict == expected
-    assert check(system, [goal], mode="exact", symmetry=symmetry).verdict == expected
+    assert check(system, [goal], mode="bfs", symmetry=symmetry).verdict == expected

@@ -1,4 +1,4 @@
-"""The exact explorer agrees with TLC's counts and with the reference explorer."""
+"""The BFS agrees with TLC's counts and with the reference explorer."""
 
 import pytest
 from hypothesis import given, settings
@@ -29,7 +29,7 @@ goals = st.sampled_from(tables.STATES).map(lambda at: recoverable("can be there"
 )
 def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, distinct: int, depth: int) -> None:
     """TLC reports 1 + the number of enabled action instances, and a depth that counts the initial state as 1."""
-    result = check(monoraft(restarts=restarts), [], mode="exact", symmetry=symmetry)
+    result = check(monoraft(restarts=restarts), [], mode="bfs", symmetry=symmetry)
     assert result.verdict == "holds"
     assert (result.transitions + 1, result.states, result.depth + 1) == (generated, distinct, depth)
     assert result.all_states == (65_610 if restarts else 33_422)
@@ -39,9 +39,9 @@ def test_tlc_counts_the_same(restarts: bool, symmetry: bool, generated: int, dis
 def test_other_bounds_of_the_same_model(bounds: tuple[int, int, int]) -> None:
     reference = check(monoraft(*bounds), [], mode="reference")
     for symmetry in (False, True):
-        exact = check(monoraft(*bounds), [], mode="exact", symmetry=symmetry)
-        assert (exact.all_states, exact.depth) == (reference.states, reference.depth)
-        assert exact.local_tuples == reference.local_tuples
+        bfs = check(monoraft(*bounds), [], mode="bfs", symmetry=symmetry)
+        assert (bfs.all_states, bfs.depth) == (reference.states, reference.depth)
+        assert bfs.local_vectors == reference.local_vectors
 
 
 @settings(max_examples=cases(400, part=20))
@@ -53,33 +53,33 @@ def test_exact_agrees_with_reference(
     reference = check(system, checked, mode="reference", max_states=LIMIT)
     if reference.verdict == "inconclusive":
         return
-    exact = check(system, checked, mode="exact", symmetry=symmetry)
-    assert exact.verdict == reference.verdict
-    assert_same_length(exact, reference)
+    bfs = check(system, checked, mode="bfs", symmetry=symmetry)
+    assert bfs.verdict == reference.verdict
+    assert_same_length(bfs, reference)
     if reference.complete:
-        assert_same_figures(exact, reference)
+        assert_same_figures(bfs, reference)
 
 
-def assert_same_length(exact: Result, reference: Result) -> None:
+def assert_same_length(bfs: Result, reference: Result) -> None:
     if reference.counterexample is not None:
-        assert exact.counterexample is not None
-        assert exact.counterexample.length == reference.counterexample.length
+        assert bfs.counterexample is not None
+        assert bfs.counterexample.length == reference.counterexample.length
 
 
-def assert_same_figures(exact: Result, reference: Result) -> None:
-    assert exact.complete
-    assert (exact.all_states, exact.local_tuples) == (reference.states, reference.local_tuples)
-    assert (exact.depth, exact.local_states) == (reference.depth, reference.local_states)
-    assert [p.verdict for p in exact.properties] == [p.verdict for p in reference.properties]
-    if not exact.symmetry:
-        assert (exact.states, exact.transitions) == (reference.states, reference.transitions)
-        assert exact.local_transitions == reference.local_transitions
+def assert_same_figures(bfs: Result, reference: Result) -> None:
+    assert bfs.complete
+    assert (bfs.all_states, bfs.local_vectors) == (reference.states, reference.local_vectors)
+    assert (bfs.depth, bfs.local_states) == (reference.depth, reference.local_states)
+    assert [p.verdict for p in bfs.properties] == [p.verdict for p in reference.properties]
+    if not bfs.symmetry:
+        assert (bfs.states, bfs.transitions) == (reference.states, reference.transitions)
+        assert bfs.local_transitions == reference.local_transitions
 
 
 @settings(max_examples=cases(200, part=20))
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_every_counterexample_can_be_executed(system: System, properties: list[Property], symmetry: bool) -> None:
-    found = check(system, properties, mode="exact", symmetry=symmetry, max_states=LIMIT).counterexample
+    found = check(system, properties, mode="bfs", symmetry=symmetry, max_states=LIMIT).counterexample
     if found is None:
         return
     semantics = Semantics(system)
@@ -93,7 +93,7 @@ def test_every_counterexample_can_be_executed(system: System, properties: list[P
 @given(networks.flatmap(tables.systems), tables.properties(), st.booleans())
 def test_the_number_of_workers_changes_nothing(system: System, properties: list[Property], symmetry: bool) -> None:
     one, two = (
-        check(system, properties, mode="exact", symmetry=symmetry, workers=workers, max_states=LIMIT)
+        check(system, properties, mode="bfs", symmetry=symmetry, workers=workers, max_states=LIMIT)
         for workers in (1, 2)
     )
     assert (one.verdict, one.states, one.transitions, one.depth) == (
@@ -107,5 +107,5 @@ def test_the_number_of_workers_changes_nothing(system: System, properties: list[
 
 @pytest.mark.parametrize("workers", [1, 2])
 def test_many_batches(workers: int) -> None:
-    result = check(monoraft(3, 2, 1, restarts=True), [], mode="exact", symmetry=False, workers=workers)
+    result = check(monoraft(3, 2, 1, restarts=True), [], mode="bfs", symmetry=False, workers=workers)
     assert (result.states, result.transitions) == (65_610, 239_097)

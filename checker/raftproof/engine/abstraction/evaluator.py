@@ -1,19 +1,19 @@
-"""Evaluates a property of states on a merged state: for every combination of its nodes."""
+"""Evaluates a property of states on an abstract state: for every vector of its nodes."""
 
 from collections.abc import Callable
 from functools import cache
 from itertools import permutations, product
 
-from raftproof.engine.merging.local_search import Numbers, Sets
+from raftproof.engine.abstraction.local_search import Numbers, Sets
 from raftproof.engine.tables.evaluator import PropertyEvaluator
 from raftproof.engine.tables.transitions import Tables
 from raftproof.model import Kind, Property
 
 
-class MergedEvaluator:
+class AbstractEvaluator:
     """One `always` or `sometimes` property. `tick` is called regularly; it may raise LimitError.
 
-    The number of combinations is the product of the sizes of the sets. So each set is first reduced to one node for
+    The number of vectors is the product of the sizes of the sets. So each set is first reduced to one node for
     each distinct view of the property, and results are cached for the reduced sets.
     """
 
@@ -30,7 +30,7 @@ class MergedEvaluator:
         self._finds_at = cache(self._compute_finds_at)
 
     def finds(self, nodes: Numbers, ghost: int) -> bool:
-        """Return whether a merged state violates an `always` property, or has a witness for a `sometimes` property."""
+        """Return whether an abstract state violates an invariant, or satisfies a reachability property."""
         reduced = tuple(map(self._reduced, nodes))
         if self.property.over == "cluster":
             return self._finds_in(reduced, self._reduced_ghost(ghost))

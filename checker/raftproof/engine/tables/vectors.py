@@ -1,4 +1,4 @@
-"""The table of combinations: global states without their networks. `kernels` explains how they are stored."""
+"""The table of vectors: global states without their networks. `kernels` explains how they are stored."""
 
 from collections.abc import Sequence
 from functools import reduce
@@ -9,15 +9,15 @@ import numpy as np
 
 from raftproof.engine.tables import kernels
 from raftproof.engine.tables.columns import Array, IntegerMap, is_crowded
-from raftproof.engine.tables.kernels import COMBINATION_COUNT, MOVE_COUNT, PERMUTATION_BITS, CombinationArrays
+from raftproof.engine.tables.kernels import MOVE_COUNT, PERMUTATION_BITS, VECTOR_COUNT, VectorArrays
 from raftproof.engine.tables.miss_kernels import MISS_MOVE, CacheMisses
 from raftproof.engine.tables.row_kernels import EMPTY, rehash_rows
 from raftproof.engine.tables.transitions import Tables
 from raftproof.model import Value
 
 
-class Combinations:
-    """Owns the `CombinationArrays`, and resolves MISS_MOVE."""
+class Vectors:
+    """Owns the `VectorArrays`, and resolves MISS_MOVE."""
 
     def __init__(self, tables: Tables) -> None:
         self._tables = tables
@@ -32,26 +32,26 @@ class Combinations:
         tables.resolvers[MISS_MOVE] = self._resolve_moves
 
     def __len__(self) -> int:
-        return int(self._counts[COMBINATION_COUNT])
+        return int(self._counts[VECTOR_COUNT])
 
     @property
     def rows(self) -> Array:
-        """For each combination, the node of each pid and then the ghost."""
+        """For each vector, the node of each pid and then the ghost."""
         return self._rows[: len(self)]
 
     @property
     def stabiliser_sizes(self) -> Array:
-        """For each combination, the number of permutations that leave it unchanged."""
+        """For each vector, the number of permutations that leave it unchanged."""
         return self._stabiliser_sizes[: len(self)]
 
     @property
     def orbit_sizes(self) -> Array:
-        """For each combination, the number of its distinct permutations."""
+        """For each vector, the number of its distinct permutations."""
         return self._permutation_count // self.stabiliser_sizes
 
-    def arrays(self) -> CombinationArrays:
+    def arrays(self) -> VectorArrays:
         """Return the arrays for kernels; valid until the next miss is resolved."""
-        return CombinationArrays(
+        return VectorArrays(
             rows=self._rows,
             slots=self._slots,
             stabiliser_sizes=self._stabiliser_sizes,
@@ -62,15 +62,15 @@ class Combinations:
         )
 
     def number(self, row: Sequence[int]) -> int:
-        """Return the number of the least permutation of a combination, adding it if it is new."""
+        """Return the number of the least permutation of a vector, adding it if it is new."""
         self._make_room()
-        move = kernels.intern_combination(self._tables.arrays(), self.arrays(), np.array(row, np.int32))
+        move = kernels.intern_vector(self._tables.arrays(), self.arrays(), np.array(row, np.int32))
         return int(move) >> PERMUTATION_BITS
 
     def fingerprints(self) -> bytes:
-        """Return two uint64 for each combination: a hash, and the size of its orbit.
+        """Return two uint64 for each vector: a hash, and the size of its orbit.
 
-        They are used to count the combinations of several searches, which number equal values differently. So the hash
+        They are used to count the vectors of several searches, which number equal values differently. So the hash
         is computed from the values, and is the least of the hashes of all permutations.
         """
         tables = self._tables
@@ -94,7 +94,7 @@ class Combinations:
         self._tables.compute_entries(keys, compute)
 
     def _make_room(self) -> None:
-        """Make room for one more combination and one more move."""
+        """Make room for one more vector and one more move."""
         count = len(self)
         if count >= len(self._rows):
             # Without refcheck, the arrays may move in memory: a view such as `rows` is invalid after this.

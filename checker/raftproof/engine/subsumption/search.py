@@ -1,17 +1,17 @@
-"""The covering search: for each combination, it keeps only the states with maximal networks.
+"""The subsumption search: for each vector, it keeps only the states with maximal networks.
 
 A duplicating network never removes a message, so a state with more messages can do all that one with fewer can. Of
-these three states with the same combination, the first is *covered* by the second, and is dropped:
+these three states with the same vector, the first is *subsumed* by the second, and is dropped:
 
     {vote}      {vote, append}      {vote, reject}
 
-The search still reaches every combination, and no property reads the network. So the verdicts are those of a full
+The search still reaches every vector, and no property reads the network. So the verdicts are those of a full
 search. Such systems are called well-structured (Abdulla et al., "General decidability theorems for infinite-state
 systems", LICS 1996).
 
-Far more states are covered if messages that no longer matter do not count. Which these are is a guess (`relevance`), so
-the search runs in *rounds*. Each round starts from the initial state, and goes level by level. The search ends with the
-first round whose guess is confirmed. A violation is real in any round.
+Far more states are subsumed if messages that no longer matter do not count. Which these are is a guess (`relevance`),
+so the search runs in *rounds*. Each round starts from the initial state, and goes level by level. The search ends with
+the first round whose guess is confirmed. A violation is real in any round.
 
 `kernels` has the stages of one successor, `tables.search` the work on one batch, and docs/design/exploration.md the
 argument for safety.
@@ -26,21 +26,21 @@ import numpy as np
 
 from raftproof.budget import LimitError
 from raftproof.engine.counterexamples import saturate
-from raftproof.engine.covering import kernels
-from raftproof.engine.covering.antichains import Antichains, Arrival
-from raftproof.engine.covering.bit_kernels import WORD_BITS
-from raftproof.engine.covering.effects import Effects
-from raftproof.engine.covering.kernels import (
+from raftproof.engine.result import Event
+from raftproof.engine.subsumption import kernels
+from raftproof.engine.subsumption.antichains import Antichains, Arrival
+from raftproof.engine.subsumption.bit_kernels import WORD_BITS
+from raftproof.engine.subsumption.effects import Effects
+from raftproof.engine.subsumption.kernels import (
     NO_STATE,
     SHARDS,
     STATE_BITS,
     STATE_MASK,
-    CoveringSuccessors,
-    CoveringTables,
     MessageBits,
+    SubsumptionSuccessors,
+    SubsumptionTables,
 )
-from raftproof.engine.covering.relevance import Relevance
-from raftproof.engine.result import Event
+from raftproof.engine.subsumption.relevance import Relevance
 from raftproof.engine.symmetry import Permutation, compose, inverse
 from raftproof.engine.tables.columns import Array, Column, resized
 from raftproof.engine.tables.kernels import SUCCESSOR_COUNT, UNKNOWN
@@ -82,20 +82,20 @@ class Pending(NamedTuple):
     successors: Array
 
 
-class CoveringSearch(CompiledSearch[CoveringSuccessors]):
-    """The `Engine` of the mode "covering"."""
+class SubsumptionSearch(CompiledSearch[SubsumptionSuccessors]):
+    """The `Engine` of the mode "subsumption"."""
 
-    mode = "covering"
+    mode = "subsumption"
 
     all_states = None
     """The number of states including permutations; unknown in this search."""
 
     def _prepare(self, system: System) -> None:
-        refuse_unless_valid(system, self.monitor.properties, "covering")
+        refuse_unless_valid(system, self.monitor.properties, "subsumption")
         self.rounds = 0
         self._effects = Effects(self.tables)
         self._relevance = Relevance(self.tables, self._effects, self._threads)
-        self._is_evaluated = Column(dtype=np.bool_)  # [combination] -> whether the properties have seen it
+        self._is_evaluated = Column(dtype=np.bool_)  # [vector] -> whether the properties have seen it
         self._words = 1  # of an inbox
         self._forget_states()
 
@@ -112,7 +112,7 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
 
     @property
     def states(self) -> int:
-        return sum(shard.uncovered_count for shard in self._shards)
+        return sum(shard.maximal_count for shard in self._shards)
 
     @property
     def local_transitions(self) -> int:
@@ -129,8 +129,8 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
         return self._effects.probed_once
 
     def configurations(self) -> Iterator[tuple[tuple[Value, ...], Value]]:
-        """Yield the process states and ghost of each combination; with symmetry, one per orbit."""
-        return map(self.tables.combination, self.combinations.rows)
+        """Yield the process states and ghost of each vector; with symmetry, one per orbit."""
+        return map(self.tables.vector, self.vectors.rows)
 
     # Rounds and levels
 
@@ -161,8 +161,8 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
                     self.limit = self.budget.limit_reached(self.states, self.transitions, depth, queued)
                 if self.limit or self.counterexample:
                     return
-                # Earlier batches may have covered some of these states.
-                self._explore_batch([Chunk(shard, self._shards[shard].uncovered(states)) for shard, states in batch])
+                # Earlier batches may have subsumed some of these states.
+                self._explore_batch([Chunk(shard, self._shards[shard].maximal(states)) for shard, states in batch])
                 # The first guess knows no step, and ignores no message. A whole round with it would be too large.
                 if self.rounds == 1 and self.states >= next_guess_at and self._relevance.is_stale():
                     self._relevance.renew()
@@ -174,11 +174,11 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
             self.visited_all = not self._relevance.is_stale() or self._relevance.confirm()
 
     def _absorb_initial_state(self) -> None:
-        combination = self._initial_combination()
+        vector = self._initial_vector()
         messages = self._initial_messages()
-        bits = self._covering_tables().message_bits.bits[messages]
+        bits = self._subsumption_tables().message_bits.bits[messages]
         output = self._outputs[0]
-        output.combinations[0] = combination
+        output.vectors[0] = vector
         output.networks[0] = 0
         for bit in bits.tolist():
             output.networks[0, bit // WORD_BITS] |= np.uint64(1 << (bit % WORD_BITS))
@@ -188,15 +188,15 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
         self._absorb([output])
 
     def _next_frontier(self) -> Frontier:
-        """Return the uncovered states that are new since the last call.
+        """Return the maximal states that are new since the last call.
 
-        Those with the most messages come first: their successors are the most likely to cover others.
+        Those with the most messages come first: their successors are the most likely to subsume others.
         """
         shards = []
         states = []
         sizes = []
         for number, shard in enumerate(self._shards):
-            new = shard.uncovered(np.arange(self._level_starts[number], len(shard)))
+            new = shard.maximal(np.arange(self._level_starts[number], len(shard)))
             self._level_starts[number] = len(shard)
             shards.append(np.full(len(new), number))
             states.append(new)
@@ -206,14 +206,14 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
 
     # Expanding
 
-    def _covering_tables(self) -> CoveringTables:
+    def _subsumption_tables(self) -> SubsumptionTables:
         """Return all tables for kernels. First widen the networks, if new messages have no bit yet."""
         needed_words = math.ceil(self.tables.max_places / WORD_BITS)
         if needed_words > self._words:
             self._widen(needed_words + needed_words // 2)
-        return CoveringTables(
+        return SubsumptionTables(
             local=self.tables.arrays(),
-            combinations=self.combinations.arrays(),
+            vectors=self.vectors.arrays(),
             message_bits=message_bits(self.tables, self._words),
             relevance=self._relevance.arrays(),
         )
@@ -226,18 +226,18 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
             self._outputs[number] = output._replace(networks=widened(output.networks, self._processes, words))
         self._words = words
 
-    def _expander(self) -> Callable[[Chunk, CoveringSuccessors], None]:
-        tables = self._covering_tables()
+    def _expander(self) -> Callable[[Chunk, SubsumptionSuccessors], None]:
+        tables = self._subsumption_tables()
 
-        def expand(chunk: Chunk, output: CoveringSuccessors) -> None:
+        def expand(chunk: Chunk, output: SubsumptionSuccessors) -> None:
             network = np.zeros(self._processes * self._words, np.uint64)
             kernels.expand_kept(self._shards[chunk.shard].arrays, chunk.shard, chunk.states, tables, output, network)
 
         return expand
 
-    def _new_output(self, size: int) -> CoveringSuccessors:
-        return CoveringSuccessors(
-            combinations=np.zeros(size, np.int32),
+    def _new_output(self, size: int) -> SubsumptionSuccessors:
+        return SubsumptionSuccessors(
+            vectors=np.zeros(size, np.int32),
             networks=np.zeros((size, self._processes * self._words), np.uint64),
             sources=np.zeros(size, np.int64),
             steps=np.zeros(size, np.int32),
@@ -248,12 +248,12 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
 
     # Absorbing
 
-    def _absorb(self, outputs: list[CoveringSuccessors]) -> None:
-        """Keep the uncovered successors, and evaluate the properties on their combinations.
+    def _absorb(self, outputs: list[SubsumptionSuccessors]) -> None:
+        """Keep the maximal successors, and evaluate the properties on their vectors.
 
-        Unlike in the exact search, absorbing has cache misses of its own: it takes the steps that only send.
+        Unlike in the BFS, absorbing has cache misses of its own: it takes the steps that only send.
         """
-        owners = [output.combinations[: output.counts[SUCCESSOR_COUNT]] % SHARDS for output in outputs]
+        owners = [output.vectors[: output.counts[SUCCESSOR_COUNT]] % SHARDS for output in outputs]
         pending = []
         for shard in range(SHARDS):
             pending += [Pending(shard, number, np.flatnonzero(owner == shard)) for number, owner in enumerate(owners)]
@@ -266,11 +266,11 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
                 self._limit_replies(attempt)
             pending = self._try_to_absorb(pending)
         if not self.counterexample:
-            self._evaluate_new_combinations()
+            self._evaluate_new_vectors()
 
     def _try_to_absorb(self, pending: list[Pending]) -> list[Pending]:
         """Absorb successors, resolve the misses, and return the successors that were deferred."""
-        tables = self._covering_tables()
+        tables = self._subsumption_tables()
         attempts: list[tuple[Pending, CacheMisses]] = []
         for part in pending:
             size = len(part.successors)
@@ -293,20 +293,20 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
         """Check the limits while replies cause new replies, perhaps forever. Raises LimitError."""
         self.budget.require_within_limits(self.states + attempt, self.transitions, self.depth, 0)
         if attempt > MAX_ATTEMPTS and self.limits.max_states is None:
-            raise LimitError("messages still growing in one combination of process states: bound your resends")
+            raise LimitError("messages still growing in one vector of local states: bound your resends")
 
     # Violations
 
-    def _evaluate_new_combinations(self) -> None:
-        combinations = np.unique(np.concatenate([shard.new_combinations() for shard in self._shards]))
-        self._is_evaluated.reserve(len(self.combinations))
-        combinations = combinations[~self._is_evaluated.array[combinations]]
-        self._is_evaluated.array[combinations] = True
-        broken = self._evaluator.evaluate(self.combinations.rows[combinations], self.tables.depth)
+    def _evaluate_new_vectors(self) -> None:
+        vectors = np.unique(np.concatenate([shard.new_vectors() for shard in self._shards]))
+        self._is_evaluated.reserve(len(self.vectors))
+        vectors = vectors[~self._is_evaluated.array[vectors]]
+        self._is_evaluated.array[vectors] = True
+        broken = self._evaluator.evaluate(self.vectors.rows[vectors], self.tables.depth)
         if broken is not None:
-            combination = int(combinations[broken.row])
-            shard = self._shards[combination % SHARDS]
-            events, _ = self._path_to(shard.arrival(shard.first_state_of(combination)))
+            vector = int(vectors[broken.row])
+            shard = self._shards[vector % SHARDS]
+            events, _ = self._path_to(shard.arrival(shard.first_state_of(vector)))
             self._report(broken.name, [events])
 
     def _report_broken_step(self, error: BrokenStepError, deferred: list[Chunk]) -> None:
@@ -320,8 +320,8 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
 
         If one of them breaks an invariant itself, report that instead: the step is only a consequence.
         """
-        combinations = np.array([arrival.combination for arrival in arrivals])
-        broken = self._evaluator.evaluate(self.combinations.rows[combinations], self.tables.depth)
+        vectors = np.array([arrival.vector for arrival in arrivals])
+        broken = self._evaluator.evaluate(self.vectors.rows[vectors], self.tables.depth)
         if broken is not None:
             events, _ = self._path_to(arrivals[broken.row])
             self._report(broken.name, [events])
@@ -330,7 +330,7 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
 
         def candidates() -> Iterator[list[Event]]:
             for arrival in arrivals:
-                if self.combinations.rows[arrival.combination, pid] == error.node:
+                if self.vectors.rows[arrival.vector, pid] == error.node:
                     events, names = self._path_to(arrival)
                     yield self._followed_by(events, Event(pid, error.input), names)
 
@@ -341,7 +341,7 @@ class CoveringSearch(CompiledSearch[CoveringSuccessors]):
             output = self._outputs[part.output]
             for successor in part.successors:
                 yield Arrival(
-                    combination=int(output.combinations[successor]),
+                    vector=int(output.vectors[successor]),
                     parent=int(output.sources[successor]),
                     step=int(output.steps[successor]),
                     permutation=int(output.permutations[successor]),
@@ -398,8 +398,8 @@ def refuse_unless_valid(system: System, properties: Sequence[Property], mode: st
     """Raise UsageError if a mode that skips states cannot check this system or these properties."""
     if system.network is not Network.DUPLICATING:
         raise UsageError(
-            f'{mode} mode needs a network whose messages never go away, not {system.network.value}; use mode="exact"'
+            f'{mode} mode needs a network whose messages never go away, not {system.network.value}; use mode="bfs"'
         )
     for checked in properties:
         if checked.kind.needs_all_states:
-            raise UsageError(f'{mode} mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="exact"')
+            raise UsageError(f'{mode} mode cannot decide {checked.name!r} ({checked.kind.value}); use mode="bfs"')

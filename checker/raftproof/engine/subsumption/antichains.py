@@ -1,6 +1,6 @@
-"""The kept states of one shard. For each combination, they are an *antichain*: none covers another.
+"""The kept states of one shard. For each vector, they are an *antichain*: none subsumes another.
 
-`kernels` explains covering, and documents the arrays.
+`kernels` explains subsumption, and documents the arrays.
 """
 
 from collections.abc import Callable
@@ -8,17 +8,17 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.covering import kernels
-from raftproof.engine.covering.kernels import (
-    COVERED_COUNT,
+from raftproof.engine.subsumption import kernels
+from raftproof.engine.subsumption.kernels import (
     INBOX_COUNT,
     KEPT_COUNT,
     NO_STATE,
     SHARDS,
+    SUBSUMED_COUNT,
     AntichainArrays,
-    CoveringScratch,
-    CoveringSuccessors,
-    CoveringTables,
+    SubsumptionScratch,
+    SubsumptionSuccessors,
+    SubsumptionTables,
 )
 from raftproof.engine.tables.columns import Array, resized, with_room
 from raftproof.engine.tables.miss_kernels import CacheMisses
@@ -31,14 +31,14 @@ GROWTH = 1.5
 class Arrival(NamedTuple):
     """How the search arrived at a state. Following the parents gives a path from the initial state."""
 
-    combination: int
-    """The combination of the state itself."""
+    vector: int
+    """The vector of the state itself."""
     parent: int
     """A reference to the predecessor, `(shard << STATE_BITS) | state`; NO_STATE for the initial state."""
     step: int
     """The step from the predecessor."""
     permutation: int
-    """The permutation that was applied after the step, to make the combination least."""
+    """The permutation that was applied after the step, to make the vector least."""
 
 
 class Antichains:
@@ -51,12 +51,12 @@ class Antichains:
         self._processes = processes
         self._afford = afford
         self._scratch = new_scratch(processes, words)
-        self._reported = 0  # the states that `new_combinations` has seen
+        self._reported = 0  # the states that `new_vectors` has seen
         self.arrays = AntichainArrays(
             heads=np.full(INITIAL_ROOM, NO_STATE, np.int32),
             nexts=np.zeros(INITIAL_ROOM, np.int32),
-            covered=np.zeros(INITIAL_ROOM, np.uint8),
-            combinations=np.zeros(INITIAL_ROOM, np.int32),
+            subsumed=np.zeros(INITIAL_ROOM, np.uint8),
+            vectors=np.zeros(INITIAL_ROOM, np.int32),
             networks=np.zeros((INITIAL_ROOM, processes), np.int32),
             closures=np.zeros((INITIAL_ROOM, processes), np.int32),
             inboxes=np.zeros((INITIAL_ROOM, words), np.uint64),
@@ -72,13 +72,13 @@ class Antichains:
         return int(self.arrays.counts[KEPT_COUNT])
 
     @property
-    def uncovered_count(self) -> int:
-        return len(self) - int(self.arrays.counts[COVERED_COUNT])
+    def maximal_count(self) -> int:
+        return len(self) - int(self.arrays.counts[SUBSUMED_COUNT])
 
-    def uncovered(self, states: Array) -> Array:
-        """Return those of the states that are not covered."""
-        uncovered: Array = states[self.arrays.covered[states] == 0]
-        return uncovered
+    def maximal(self, states: Array) -> Array:
+        """Return those of the states that are not subsumed."""
+        maximal: Array = states[self.arrays.subsumed[states] == 0]
+        return maximal
 
     def closure_sizes(self, states: Array) -> Array:
         """Return the number of messages in the closure of each state."""
@@ -87,32 +87,32 @@ class Antichains:
         sizes: Array = inbox_sizes[self.arrays.closures[states]].sum(axis=1)
         return sizes
 
-    def new_combinations(self) -> Array:
-        """Return the combinations of all states that were kept since the last call."""
-        combinations: Array = self.arrays.combinations[self._reported : len(self)].copy()
+    def new_vectors(self) -> Array:
+        """Return the vectors of all states that were kept since the last call."""
+        vectors: Array = self.arrays.vectors[self._reported : len(self)].copy()
         self._reported = len(self)
-        return combinations
+        return vectors
 
-    def first_state_of(self, combination: int) -> int:
-        return int(np.flatnonzero(self.arrays.combinations[: len(self)] == combination)[0])
+    def first_state_of(self, vector: int) -> int:
+        return int(np.flatnonzero(self.arrays.vectors[: len(self)] == vector)[0])
 
     def arrival(self, state: int) -> Arrival:
         return Arrival(
-            combination=int(self.arrays.combinations[state]),
+            vector=int(self.arrays.vectors[state]),
             parent=int(self.arrays.parents[state]),
             step=int(self.arrays.steps[state]),
             permutation=int(self.arrays.permutations[state]),
         )
 
     def absorb(
-        self, successors: Array, output: CoveringSuccessors, tables: CoveringTables, misses: CacheMisses
+        self, successors: Array, output: SubsumptionSuccessors, tables: SubsumptionTables, misses: CacheMisses
     ) -> None:
-        """Keep those of some successors in `output` that are not covered. Others may be deferred in `misses`."""
-        own_combinations = 1 + len(tables.combinations.rows) // SHARDS
-        self.arrays = self.arrays._replace(heads=with_room(self.arrays.heads, own_combinations, fill=NO_STATE))
+        """Keep those of some successors in `output` that are not subsumed. Others may be deferred in `misses`."""
+        own_vectors = 1 + len(tables.vectors.rows) // SHARDS
+        self.arrays = self.arrays._replace(heads=with_room(self.arrays.heads, own_vectors, fill=NO_STATE))
         done = 0
         while done < len(successors):
-            done = kernels.absorb_uncovered(self.arrays, successors, done, output, tables, self._scratch, misses)
+            done = kernels.absorb_maximal(self.arrays, successors, done, output, tables, self._scratch, misses)
             if done < len(successors):
                 self._grow()
 
@@ -124,14 +124,14 @@ class Antichains:
     def _grow(self) -> None:
         """Make room for more states if that is lacking, otherwise for more inboxes."""
         kept = self.arrays
-        if len(self) < len(kept.combinations):
+        if len(self) < len(kept.vectors):
             rows, words = kept.inboxes.shape
             self._resize_inboxes(int(rows * GROWTH), words)
             return
         by_state = (
             kept.nexts,
-            kept.covered,
-            kept.combinations,
+            kept.subsumed,
+            kept.vectors,
             kept.networks,
             kept.closures,
             kept.parents,
@@ -150,10 +150,10 @@ class Antichains:
         self.arrays = self.arrays._replace(inboxes=inboxes, inbox_slots=slots)
 
 
-def new_scratch(processes: int, words: int) -> CoveringScratch:
-    return CoveringScratch(
+def new_scratch(processes: int, words: int) -> SubsumptionScratch:
+    return SubsumptionScratch(
         network=np.zeros(processes * words, np.uint64),
         closure=np.zeros(processes * words, np.uint64),
         permuted=np.zeros(processes * words, np.uint64),
-        combination=np.zeros(processes + 1, np.int32),
+        vector=np.zeros(processes + 1, np.int32),
     )

@@ -1,7 +1,7 @@
-"""The steps of one process within one merged state.
+"""The steps of one process within one abstract state.
 
 A process sees only its own nodes, its inbox and the ghost. So `LocalSearch.exits` does not depend on the other
-processes, and its result serves all merged states that agree on these. Every `int` here is the number of a value; see
+processes, and its result serves all abstract states that agree on these. Every `int` here is the number of a value; see
 the docstring of this package.
 """
 
@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from raftproof.engine.symmetry import inverse
 from raftproof.engine.tables.columns import Column, Interner
-from raftproof.engine.tables.kernels import DISABLED, FORBIDDEN_GHOST, NO_NOTICE, NOTICE
+from raftproof.engine.tables.kernels import DISABLED, FORBIDDEN_GHOST, LABEL, NO_LABEL
 from raftproof.engine.tables.transitions import Tables
 from raftproof.model import Deliver, Value
 from raftproof.model.system import require_hashable
@@ -24,9 +24,9 @@ MAX_SET_SIZE = 10_000
 
 
 class Exit(NamedTuple):
-    """All steps of a process that lead to one summary and ghost."""
+    """All steps of a process that lead to one key and ghost."""
 
-    summary: int
+    local_key: int
     ghost: int
     nodes: int
     """The set of nodes after these steps."""
@@ -50,12 +50,12 @@ class PermutedStep(NamedTuple):
 
     step: int
     permutation: int
-    notice: int
-    """The scenario's notice of the step before the permutation, or NO_NOTICE."""
+    label: int
+    """The constraint's label of the step before the permutation, or NO_LABEL."""
 
 
 class AllowedResult(NamedTuple):
-    """The result of an effect that the scenario allows."""
+    """The result of an effect that the constraint allows."""
 
     node: int | None
     """The node after it; None if the node does not change, so that such steps of different nodes are equal."""
@@ -100,36 +100,36 @@ class Sets(Interner[Numbers]):
 class LocalSearch:
     """Explores one process with a fixed inbox. `tick` is called regularly; it may raise LimitError."""
 
-    def __init__(self, tables: Tables, summarize: Callable[[Any, Any], Value], tick: Callable[[], None]) -> None:
+    def __init__(self, tables: Tables, abstraction_key: Callable[[Any, Any], Value], tick: Callable[[], None]) -> None:
         self._tables = tables
-        self._summarize = summarize
+        self._abstraction_key = abstraction_key
         self._tick = tick
         symmetry = tables.symmetry
         self._inverses = [symmetry.number_of[inverse(permutation)] for permutation in symmetry.permutations]
         self.node_sets = Sets(tables.permuted_nodes)
         self.inboxes = Sets(tables.permuted_messages)
-        self._summaries: Interner[Value] = Interner()
-        self.permuted_summaries = Column(len(symmetry.permutations))
+        self._local_keys: Interner[Value] = Interner()
+        self.permuted_local_keys = Column(len(symmetry.permutations))
         self._effect_with_outcome: dict[AllowedResult, PermutedStep] = {}
 
         # Each of these is a cached form of the method `_compute_...` of the same name.
         self.exits = cache(self._compute_exits)
-        self.summary_after = cache(self._compute_summary_after)
+        self.local_key_after = cache(self._compute_local_key_after)
         self.by_receiver = cache(self._compute_by_receiver)
         self._effects = cache(self._compute_effects)
         self._outcome = cache(self._compute_outcome)
         self._ghost_after = cache(self._compute_ghost_after)
 
-    def _compute_exits(self, summary: int, ghost: int, nodes: int, inbox: int) -> list[Exit]:
-        """Take every input and every message of the inbox in each node; return the results by summary and ghost.
+    def _compute_exits(self, local_key: int, ghost: int, nodes: int, inbox: int) -> list[Exit]:
+        """Take every input and every message of the inbox in each node; return the results by key and ghost.
 
-        The first exit does not leave: it has the steps that change neither summary nor ghost. The nodes that they reach
-        belong to the same merged state, so their steps are taken too.
+        The first exit does not leave: it has the steps that change neither key nor ghost. The nodes that they reach
+        belong to the same abstract state, so their steps are taken too.
         """
         messages = self.inboxes.values[inbox]
         queue = list(self.node_sets.values[nodes])
         arrivals: dict[tuple[int, int], Arrivals] = defaultdict(Arrivals)
-        staying = arrivals[summary, ghost]
+        staying = arrivals[local_key, ghost]
         staying.nodes.update(queue)
         taken: set[PermutedStep] = set()
         for node in queue:  # it grows during the loop
@@ -139,16 +139,16 @@ class LocalSearch:
             for effect in possible - taken:
                 taken.add(effect)
                 next_ghost = ghost
-                if effect.notice != NO_NOTICE:
-                    next_ghost = self._ghost_after(ghost, effect.notice, effect.permutation)
+                if effect.label != NO_LABEL:
+                    next_ghost = self._ghost_after(ghost, effect.label, effect.permutation)
                     if next_ghost == FORBIDDEN_GHOST:
                         continue
                 target, sends = self._outcome(effect)
                 if target is None:
                     target = node
-                    there = arrivals[summary, next_ghost]
+                    there = arrivals[local_key, next_ghost]
                 else:
-                    there = arrivals[self.summary_after(summary, target), next_ghost]
+                    there = arrivals[self.local_key_after(local_key, target), next_ghost]
                 if there is staying and target not in staying.nodes:
                     queue.append(target)
                 there.nodes.add(target)
@@ -180,11 +180,11 @@ class LocalSearch:
         return None if step == DISABLED else self._effect(step, self._inverses[to_least])
 
     def _effect(self, step: int, permutation: int) -> PermutedStep:
-        """Return the effect of a step. Steps without a notice share one if their outcome is the same."""
+        """Return the effect of a step. Steps without a label share one if their outcome is the same."""
         self._tick()
-        effect = PermutedStep(step, permutation, int(self._tables.step_rows.array[step, NOTICE]))
-        if effect.notice != NO_NOTICE:
-            return effect  # the scenario may forbid it, so no property may see it yet
+        effect = PermutedStep(step, permutation, int(self._tables.step_rows.array[step, LABEL]))
+        if effect.label != NO_LABEL:
+            return effect  # the constraint may forbid it, so no property may see it yet
         return self._effect_with_outcome.setdefault(self._compute_outcome(effect), effect)
 
     def _compute_outcome(self, effect: PermutedStep) -> AllowedResult:
@@ -195,18 +195,18 @@ class LocalSearch:
         node = None if stays else int(tables.permuted_nodes.array[after, effect.permutation])
         return AllowedResult(node, tuple(tables.permuted_messages.array[sends, effect.permutation].tolist()))
 
-    def _compute_ghost_after(self, ghost: int, notice: int, permutation: int) -> int:
-        """Return the ghost after a permuted step. The notice is not permuted, so the ghost goes there and back."""
+    def _compute_ghost_after(self, ghost: int, label: int, permutation: int) -> int:
+        """Return the ghost after a permuted step. The label is not permuted, so the ghost goes there and back."""
         permuted = self._tables.permuted_ghosts
-        after = self._tables.next_ghost(int(permuted.array[ghost, self._inverses[permutation]]), notice)
+        after = self._tables.next_ghost(int(permuted.array[ghost, self._inverses[permutation]]), label)
         return after if after == FORBIDDEN_GHOST else int(permuted.array[after, permutation])
 
-    def _compute_summary_after(self, before: int | None, node: int) -> int:
-        """Return the summary of a process that enters a node. At the start, there is no summary `before`."""
+    def _compute_local_key_after(self, before: int | None, node: int) -> int:
+        """Return the key of a process that enters a node. At the start, there is no key `before`."""
         tables = self._tables
         _, state = tables.nodes.values[node]
-        summary = self._summarize(None if before is None else self._summaries.values[before], state)
-        require_hashable(summary, "summarize")
-        if summary not in self._summaries:
-            tables.number_orbit(self._summaries, self.permuted_summaries, summary, tables.symmetry.value)
-        return self._summaries.number(summary)
+        local_key = self._abstraction_key(None if before is None else self._local_keys.values[before], state)
+        require_hashable(local_key, "abstraction_key")
+        if local_key not in self._local_keys:
+            tables.number_orbit(self._local_keys, self.permuted_local_keys, local_key, tables.symmetry.value)
+        return self._local_keys.number(local_key)

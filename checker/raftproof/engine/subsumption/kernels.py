@@ -1,22 +1,22 @@
-"""The inner loops of the covering search: `expand_kept` computes successors, `absorb_uncovered` keeps the maximal ones.
+"""The inner loops of the subsumption search: `expand_kept` computes successors, `absorb_maximal` keeps some.
 
 A *network* is a set of messages, as a row of bits. It has the same number of words for each receiver; these words are
 the receiver's *inbox*, in which the bit of a message is its place. With two processes and one word each:
 
     [0b001, 0b110]    the message with place 0 to process 0, and those with places 1 and 2 to process 1
 
-The *closure* of a network also has every message that is irrelevant next to it (see `relevance`). A kept state *covers*
-a state of the same combination if its closure contains that state's network: it can do all that the other can.
+The *closure* of a network also has every message that is irrelevant next to it (see `relevance`). A kept state
+*subsumes* a state of the same vector if its closure contains that state's network: it can do all that the other can.
 
 A successor goes through these stages:
 
-1. `saturate` adds the messages of all steps that only send. Such a step leads to a state that covers its source, so it
-   is taken at once, and never counts as a transition.
-2. `is_covered` drops the successor if a kept state covers it.
-3. `compute_closure` computes its closure, and `unlink_covered` drops the kept states that it covers.
+1. `saturate` adds the messages of all steps that only send. Such a step leads to a state that subsumes its source, so
+   it is taken at once, and never counts as a transition.
+2. `is_subsumed` drops the successor if a kept state subsumes it.
+3. `compute_closure` computes its closure, and `unlink_subsumed` drops the kept states that it subsumes.
 4. `remove_irrelevant` removes the messages that need not be delivered, and `keep` stores it.
 
-States of different combinations are never compared. So the kept states are divided into shards by combination, and each
+States of different vectors are never compared. So the kept states are divided into shards by vector, and each
 thread absorbs into its own shard, without locks.
 
 Functions that "return False after a miss" follow the protocol of `tables.miss_kernels`.
@@ -26,7 +26,8 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.covering.bit_kernels import (
+from raftproof.engine.jit.kernel import inline, kernel
+from raftproof.engine.subsumption.bit_kernels import (
     WORD_BITS,
     add_bit,
     has_bit,
@@ -34,24 +35,23 @@ from raftproof.engine.covering.bit_kernels import (
     remove_bit,
     without_lowest_bit,
 )
-from raftproof.engine.covering.relevance_kernels import ALWAYS_ROW, FIRST_GROUP_ROW, RelevanceArrays
-from raftproof.engine.jit.kernel import inline, kernel
+from raftproof.engine.subsumption.relevance_kernels import ALWAYS_ROW, FIRST_GROUP_ROW, RelevanceArrays
 from raftproof.engine.tables.kernels import (
     AFTER,
     DISABLED,
     FIRST_SEND,
     FORBIDDEN_MOVE,
-    NO_NOTICE,
-    NOTICE,
+    LABEL,
+    NO_LABEL,
     OVERFLOWED,
     PERMUTATION_BITS,
     PERMUTATION_MASK,
     SEND_COUNT,
     SUCCESSOR_COUNT,
     UNKNOWN,
-    CombinationArrays,
     LocalArrays,
-    permute_combination,
+    VectorArrays,
+    permute_vector,
 )
 from raftproof.engine.tables.miss_kernels import (
     MISS_CLOSURE,
@@ -65,7 +65,7 @@ from raftproof.engine.tables.miss_kernels import (
 from raftproof.engine.tables.row_kernels import EMPTY, compare_rows, copy_row, hash_row, intern_row, map_get
 
 SHARDS = 8
-"""A combination belongs to shard `combination % SHARDS`, in which it is number `combination // SHARDS`."""
+"""A vector belongs to shard `vector % SHARDS`, in which it is number `vector // SHARDS`."""
 
 NO_STATE = -1
 """Ends a list of kept states. It is also the parent of the initial state."""
@@ -86,36 +86,36 @@ class MessageBits(NamedTuple):
     """int32[message, permutation] -> message."""
 
 
-class CoveringTables(NamedTuple):
+class SubsumptionTables(NamedTuple):
     """The tables that all shards share. The kernels here only read them."""
 
     local: LocalArrays
-    combinations: CombinationArrays
+    vectors: VectorArrays
     message_bits: MessageBits
     relevance: RelevanceArrays
 
 
 # Positions in `AntichainArrays.counts`.
 KEPT_COUNT = 0  # states that were ever kept
-COVERED_COUNT = 1  # those of them that a later state covers
+SUBSUMED_COUNT = 1  # those of them that a later state subsumes
 INBOX_COUNT = 2
 
 
 class AntichainArrays(NamedTuple):
     """The kept states of one shard, numbered in the order of their arrival. `antichains.Antichains` owns these arrays.
 
-    The uncovered states of each combination form a linked list, from the newest to the oldest. A state that becomes
-    covered leaves the list but keeps its number, because the path to a violation may lead through it.
+    The maximal states of each vector form a linked list, from the newest to the oldest. A state that becomes
+    subsumed leaves the list but keeps its number, because the path to a violation may lead through it.
     """
 
     heads: np.ndarray
-    """int32[combination // SHARDS] -> the first state in its list, or NO_STATE."""
+    """int32[vector // SHARDS] -> the first state in its list, or NO_STATE."""
     nexts: np.ndarray
     """int32[state] -> the next state in its list, or NO_STATE."""
-    covered: np.ndarray
+    subsumed: np.ndarray
     """uint8[state] -> 1 if it has left its list."""
-    combinations: np.ndarray
-    """int32[state] -> combination."""
+    vectors: np.ndarray
+    """int32[state] -> vector."""
     networks: np.ndarray
     """int32[state, pid] -> inbox: the messages that are delivered when the state is expanded."""
     closures: np.ndarray
@@ -131,16 +131,16 @@ class AntichainArrays(NamedTuple):
     permutations: np.ndarray
     """int32[state] -> the permutation that was applied after that step."""
     counts: np.ndarray
-    """int64[KEPT_COUNT, COVERED_COUNT or INBOX_COUNT]."""
+    """int64[KEPT_COUNT, SUBSUMED_COUNT or INBOX_COUNT]."""
 
 
-class CoveringSuccessors(NamedTuple):
+class SubsumptionSuccessors(NamedTuple):
     """The buffer to which one thread writes the successors of a chunk of states, one for each transition."""
 
-    combinations: np.ndarray
-    """int32[successor] -> combination."""
+    vectors: np.ndarray
+    """int32[successor] -> vector."""
     networks: np.ndarray
-    """uint64[successor, word]: its network, permuted like the combination, and not saturated yet."""
+    """uint64[successor, word]: its network, permuted like the vector, and not saturated yet."""
     sources: np.ndarray
     """int64[successor] -> a reference to its predecessor."""
     steps: np.ndarray
@@ -153,8 +153,8 @@ class CoveringSuccessors(NamedTuple):
     """The deferred items are kept states. None of their successors is in the buffer."""
 
 
-class CoveringScratch(NamedTuple):
-    """The temporary arrays of one shard in `absorb_uncovered`. The first three are networks: uint64[word]."""
+class SubsumptionScratch(NamedTuple):
+    """The temporary arrays of one shard in `absorb_maximal`. The first three are networks: uint64[word]."""
 
     network: np.ndarray
     """The network of the successor that is being absorbed."""
@@ -162,8 +162,8 @@ class CoveringScratch(NamedTuple):
     """Its closure."""
     permuted: np.ndarray
     """A permutation of one of these two."""
-    combination: np.ndarray
-    """A row like those of `CombinationArrays.rows`."""
+    vector: np.ndarray
+    """A row like those of `VectorArrays.rows`."""
 
 
 @inline
@@ -172,10 +172,10 @@ def words_per_inbox(network, tables):
 
 
 @inline
-def find_move(combination, step, tables, misses):
-    """Return the move of a step in a combination; EMPTY after a miss."""
-    key = (combination << 32) | step
-    move = map_get(tables.combinations.move_keys, tables.combinations.move_values, key)
+def find_move(vector, step, tables, misses):
+    """Return the move of a step in a vector; EMPTY after a miss."""
+    key = (vector << 32) | step
+    move = map_get(tables.vectors.move_keys, tables.vectors.move_values, key)
     if move == EMPTY:
         record_miss(misses, MISS_MOVE, key)
     return move
@@ -225,7 +225,7 @@ def expand_state(kept, shard, state, network, tables, output):
     words = words_per_inbox(network, tables)
     known = True  # go on after a miss, so that one pass finds as many missing entries as possible
     for pid in range(local.permutations.shape[1]):
-        node = tables.combinations.rows[kept.combinations[state], pid]
+        node = tables.vectors.rows[kept.vectors[state], pid]
         first_input = local.input_starts[node]
         if first_input == UNKNOWN:
             known = record_miss(output.misses, MISS_INPUTS, np.int64(node))
@@ -249,15 +249,15 @@ def expand_state(kept, shard, state, network, tables, output):
 @kernel
 def take_step(step, kept, shard, state, network, tables, output):
     """Write the successor of a state by one step; return False after a miss."""
-    combination = np.int64(kept.combinations[state])
-    move = find_move(combination, step, tables, output.misses)
+    vector = np.int64(kept.vectors[state])
+    move = find_move(vector, step, tables, output.misses)
     if move == EMPTY:
         return False
-    only_sends = move == (combination << PERMUTATION_BITS)  # `saturate` took this step before the state was kept
+    only_sends = move == (vector << PERMUTATION_BITS)  # `saturate` took this step before the state was kept
     if move == FORBIDDEN_MOVE or only_sends:
         return True
     successor = output.counts[SUCCESSOR_COUNT]
-    if successor == output.combinations.size:
+    if successor == output.vectors.size:
         output.counts[OVERFLOWED] = 1
         return True
     local = tables.local
@@ -268,7 +268,7 @@ def take_step(step, kept, shard, state, network, tables, output):
     for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
         message = message_bits.permuted[local.sends[send], permutation]
         add_bit(output.networks[successor], message_bits.bits[message])
-    output.combinations[successor] = move >> PERMUTATION_BITS
+    output.vectors[successor] = move >> PERMUTATION_BITS
     output.sources[successor] = (np.int64(shard) << STATE_BITS) | state
     output.steps[successor] = step
     output.permutations[successor] = permutation
@@ -280,37 +280,37 @@ def take_step(step, kept, shard, state, network, tables, output):
 
 
 @kernel
-def absorb_uncovered(kept, successors, first, output, tables, scratch, misses):
-    """Keep the uncovered ones of `successors[first:]`; return the position of the first without room, or the end.
+def absorb_maximal(kept, successors, first, output, tables, scratch, misses):
+    """Keep the maximal ones of `successors[first:]`; return the position of the first without room, or the end.
 
     `successors` are numbers in `output`, all of this shard. Those that miss an entry are deferred.
     """
     max_new_inboxes = 2 * kept.networks.shape[1]  # of a network and its closure
     for position in range(first, successors.size):
-        has_room = kept.counts[KEPT_COUNT] < kept.combinations.size and kept.counts[
-            INBOX_COUNT
-        ] + max_new_inboxes <= len(kept.inboxes)
+        has_room = kept.counts[KEPT_COUNT] < kept.vectors.size and kept.counts[INBOX_COUNT] + max_new_inboxes <= len(
+            kept.inboxes
+        )
         if not has_room:
             return position
         successor = successors[position]
-        combination = np.int64(output.combinations[successor])
+        vector = np.int64(output.vectors[successor])
         copy_row(output.networks[successor], scratch.network)
-        if not saturate(combination, tables, scratch.network, misses):
+        if not saturate(vector, tables, scratch.network, misses):
             defer(misses, successor)
             continue
-        if is_covered(combination, kept, tables, scratch):
+        if is_subsumed(vector, kept, tables, scratch):
             continue
-        if not compute_closure(combination, tables, scratch, misses):
+        if not compute_closure(vector, tables, scratch, misses):
             defer(misses, successor)
             continue
-        unlink_covered(combination, kept, tables, scratch)
-        remove_irrelevant(combination, tables, scratch.network)
-        keep(combination, successor, kept, output, scratch)
+        unlink_subsumed(vector, kept, tables, scratch)
+        remove_irrelevant(vector, tables, scratch.network)
+        keep(vector, successor, kept, output, scratch)
     return successors.size
 
 
 @kernel
-def saturate(combination, tables, network, misses):
+def saturate(vector, tables, network, misses):
     """Add the messages of all steps that only send, until there are no new ones; return False after a miss."""
     local = tables.local
     words = words_per_inbox(network, tables)
@@ -319,13 +319,13 @@ def saturate(combination, tables, network, misses):
     while known and has_grown:
         has_grown = False
         for pid in range(local.permutations.shape[1]):
-            node = tables.combinations.rows[combination, pid]
+            node = tables.vectors.rows[vector, pid]
             first_input = local.input_starts[node]
             if first_input == UNKNOWN:
                 known = record_miss(misses, MISS_INPUTS, np.int64(node))
                 continue
             for position in range(first_input, first_input + local.input_counts[node]):
-                added = add_sends(combination, node, local.input_steps[position], tables, network, misses)
+                added = add_sends(vector, node, local.input_steps[position], tables, network, misses)
                 known &= added != UNKNOWN
                 has_grown |= added > 0
             for word in range(words):
@@ -338,26 +338,26 @@ def saturate(combination, tables, network, misses):
                         message = tables.message_bits.messages[pid * words * WORD_BITS + place]
                         known = record_miss(misses, MISS_DELIVERY, (np.int64(node) << 32) | message)
                     elif step != DISABLED:
-                        added = add_sends(combination, node, step, tables, network, misses)
+                        added = add_sends(vector, node, step, tables, network, misses)
                         known &= added != UNKNOWN
                         has_grown |= added > 0
     return known
 
 
 @inline
-def add_sends(combination, node, step, tables, network, misses):
+def add_sends(vector, node, step, tables, network, misses):
     """If a step only sends, add its messages. Return the number of new ones; UNKNOWN after a miss."""
     local = tables.local
     added = 0
     after = local.steps[step, AFTER]
     if after != node and after != UNKNOWN:
         return added
-    # Only a step with a notice can be forbidden or change the ghost. For the others, the lookup of a move is saved.
-    if after == UNKNOWN or local.steps[step, NOTICE] != NO_NOTICE:
-        move = find_move(combination, step, tables, misses)
+    # Only a step with a label can be forbidden or change the ghost. For the others, the lookup of a move is saved.
+    if after == UNKNOWN or local.steps[step, LABEL] != NO_LABEL:
+        move = find_move(vector, step, tables, misses)
         if move == EMPTY:
             return UNKNOWN
-        if move != (combination << PERMUTATION_BITS):
+        if move != (vector << PERMUTATION_BITS):
             return added
     first_send = local.steps[step, FIRST_SEND]
     for send in range(first_send, first_send + local.steps[step, SEND_COUNT]):
@@ -368,18 +368,18 @@ def add_sends(combination, node, step, tables, network, misses):
     return added
 
 
-# If a permutation leaves a combination unchanged, the permuted network gives an equivalent state of that combination.
+# If a permutation leaves a vector unchanged, the permuted network gives an equivalent state of that vector.
 # A least network would not help to find subsets, so the next two kernels compare under each such permutation.
 
 
 @kernel
-def is_covered(combination, kept, tables, scratch):
-    """Return whether a kept state covers `scratch.network`."""
-    head = kept.heads[combination // SHARDS]
+def is_subsumed(vector, kept, tables, scratch):
+    """Return whether a kept state subsumes `scratch.network`."""
+    head = kept.heads[vector // SHARDS]
     if head == NO_STATE:
         return False
-    for permutation in range(permutations_to_try(combination, tables)):
-        if leaves_unchanged(permutation, combination, tables, scratch):
+    for permutation in range(permutations_to_try(vector, tables)):
+        if leaves_unchanged(permutation, vector, tables, scratch):
             permute_network(scratch.network, permutation, tables, scratch.permuted)
             state = np.int64(head)
             while state != NO_STATE:
@@ -390,21 +390,21 @@ def is_covered(combination, kept, tables, scratch):
 
 
 @kernel
-def unlink_covered(combination, kept, tables, scratch):
-    """Remove the kept states that `scratch.closure` covers from the list of their combination."""
-    for permutation in range(permutations_to_try(combination, tables)):
-        if not leaves_unchanged(permutation, combination, tables, scratch):
+def unlink_subsumed(vector, kept, tables, scratch):
+    """Remove the kept states that `scratch.closure` subsumes from the list of their vector."""
+    for permutation in range(permutations_to_try(vector, tables)):
+        if not leaves_unchanged(permutation, vector, tables, scratch):
             continue
         permute_network(scratch.closure, permutation, tables, scratch.permuted)
         previous = np.int64(NO_STATE)
-        state = np.int64(kept.heads[combination // SHARDS])
+        state = np.int64(kept.heads[vector // SHARDS])
         while state != NO_STATE:
             following = np.int64(kept.nexts[state])
             if contains_closure(scratch.permuted, kept, state):
-                kept.covered[state] = 1
-                kept.counts[COVERED_COUNT] += 1
+                kept.subsumed[state] = 1
+                kept.counts[SUBSUMED_COUNT] += 1
                 if previous == NO_STATE:
-                    kept.heads[combination // SHARDS] = following
+                    kept.heads[vector // SHARDS] = following
                 else:
                     kept.nexts[previous] = following
             else:
@@ -413,18 +413,18 @@ def unlink_covered(combination, kept, tables, scratch):
 
 
 @inline
-def permutations_to_try(combination, tables):
-    """Return the number of all permutations; 1 if only the identity leaves the combination unchanged."""
-    return tables.local.permutations.shape[0] if tables.combinations.stabiliser_sizes[combination] > 1 else 1
+def permutations_to_try(vector, tables):
+    """Return the number of all permutations; 1 if only the identity leaves the vector unchanged."""
+    return tables.local.permutations.shape[0] if tables.vectors.stabiliser_sizes[vector] > 1 else 1
 
 
 @inline
-def leaves_unchanged(permutation, combination, tables, scratch):
+def leaves_unchanged(permutation, vector, tables, scratch):
     if permutation == 0:
         return True
-    row = tables.combinations.rows[combination]
-    permute_combination(permutation, tables.local, row, scratch.combination)
-    return compare_rows(row, scratch.combination, row.size) == 0
+    row = tables.vectors.rows[vector]
+    permute_vector(permutation, tables.local, row, scratch.vector)
+    return compare_rows(row, scratch.vector, row.size) == 0
 
 
 @inline
@@ -452,7 +452,7 @@ def contains_closure(network, kept, state):
 
 
 @kernel
-def compute_closure(combination, tables, scratch, misses):
+def compute_closure(vector, tables, scratch, misses):
     """Write the closure of `scratch.network` to `scratch.closure`; return False after a miss."""
     relevance = tables.relevance
     network = scratch.network
@@ -461,10 +461,10 @@ def compute_closure(combination, tables, scratch, misses):
         return True
     words = words_per_inbox(network, tables)
     processes = tables.local.permutations.shape[1]
-    ghost_class = relevance.ghost_classes[tables.combinations.rows[combination, processes]]
+    ghost_class = relevance.ghost_classes[tables.vectors.rows[vector, processes]]
     known = True
     for pid in range(processes):
-        node = tables.combinations.rows[combination, pid]
+        node = tables.vectors.rows[vector, pid]
         entry = relevance.entries[node, ghost_class]
         if entry == UNKNOWN:
             known = record_miss(misses, MISS_CLOSURE, (np.int64(node) << 32) | ghost_class)
@@ -488,7 +488,7 @@ def add_to_inbox(network, pid, words, messages):
 
 
 @kernel
-def remove_irrelevant(combination, tables, network):
+def remove_irrelevant(vector, tables, network):
     """Remove every message that the remaining ones make irrelevant. `compute_closure` has found all entries.
 
     Messages are removed one at a time, so that one remains of two that make each other irrelevant.
@@ -498,9 +498,9 @@ def remove_irrelevant(combination, tables, network):
         return
     words = words_per_inbox(network, tables)
     processes = tables.local.permutations.shape[1]
-    ghost_class = relevance.ghost_classes[tables.combinations.rows[combination, processes]]
+    ghost_class = relevance.ghost_classes[tables.vectors.rows[vector, processes]]
     for pid in range(processes):
-        entry = relevance.entries[tables.combinations.rows[combination, pid], ghost_class]
+        entry = relevance.entries[tables.vectors.rows[vector, pid], ghost_class]
         inbox = network[pid * words : (pid + 1) * words]
         for word in range(words):
             rest = inbox[word]
@@ -533,19 +533,19 @@ def is_irrelevant(place, entry, relevance, inbox):
 
 
 @inline
-def keep(combination, successor, kept, output, scratch):
-    """Store `scratch.network` and `scratch.closure` as a new state, at the head of its combination's list."""
+def keep(vector, successor, kept, output, scratch):
+    """Store `scratch.network` and `scratch.closure` as a new state, at the head of its vector's list."""
     state = kept.counts[KEPT_COUNT]
     kept.counts[KEPT_COUNT] += 1
     intern_inboxes(scratch.network, kept, kept.networks[state])
     intern_inboxes(scratch.closure, kept, kept.closures[state])
-    kept.combinations[state] = combination
+    kept.vectors[state] = vector
     kept.parents[state] = output.sources[successor]
     kept.steps[state] = output.steps[successor]
     kept.permutations[state] = output.permutations[successor]
-    kept.covered[state] = 0
-    kept.nexts[state] = kept.heads[combination // SHARDS]
-    kept.heads[combination // SHARDS] = state
+    kept.subsumed[state] = 0
+    kept.nexts[state] = kept.heads[vector // SHARDS]
+    kept.heads[vector // SHARDS] = state
 
 
 @kernel

@@ -12,7 +12,7 @@ reach:
 
 Two kinds of effects count as none in this table:
 
-- A step that the scenario will never allow again.
+- A step that the constraint will never allow again.
 - A reply that sends only messages that the *immediate reply* sends too: the reply to the same message in the node
   itself. The search has sent these already, because it takes all steps that only send at once.
 
@@ -23,9 +23,9 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.covering.bit_kernels import add_bit
 from raftproof.engine.jit.kernel import inline, kernel
-from raftproof.engine.tables.kernels import NO_NOTICE, UNKNOWN
+from raftproof.engine.subsumption.bit_kernels import add_bit
+from raftproof.engine.tables.kernels import NO_LABEL, UNKNOWN
 from raftproof.engine.tables.miss_kernels import MISS_DELIVERY, record_miss
 from raftproof.engine.tables.row_kernels import hash_row, intern_row
 
@@ -59,7 +59,7 @@ class RelevanceArrays(NamedTuple):
 class EffectArrays(NamedTuple):
     """The effect of each message in each node. `effects.Effects` owns these arrays; all are int32 but `is_reply`.
 
-    Only the least permutation of a node has a row. So the notice and the replies of an effect name the processes as
+    Only the least permutation of a node has a row. So the label and the replies of an effect name the processes as
     that least node does; `from_least` translates them back.
     """
 
@@ -72,9 +72,9 @@ class EffectArrays(NamedTuple):
     from_least: np.ndarray
     """[node] -> the inverse of that permutation."""
     is_reply: np.ndarray
-    """bool[effect] -> whether it only sends: it changes no state, and has no notice."""
-    notices: np.ndarray
-    """[effect] -> notice; NO_NOTICE if it has none, or one that the search had not met."""
+    """bool[effect] -> whether it only sends: it changes no state, and has no label."""
+    labels: np.ndarray
+    """[effect] -> label; NO_LABEL if it has none, or one that the search had not met."""
     reply_starts: np.ndarray
     """[effect] -> where the envelopes of a reply start in `envelopes`."""
     reply_lengths: np.ndarray
@@ -98,12 +98,12 @@ class NodeGraph(NamedTuple):
     """int64[node] -> its first edge. One more item marks the end. Newer nodes have no item, and no edges."""
     targets: np.ndarray
     """int32[edge] -> node."""
-    notices: np.ndarray
-    """int32[edge] -> notice; NO_NOTICE if no class of ghosts rules it out."""
+    labels: np.ndarray
+    """int32[edge] -> label; NO_LABEL if no class of ghosts rules it out."""
     is_possible: np.ndarray
-    """bool[class of ghosts, notice] -> whether the scenario may allow it now or later. Newer notices are possible."""
-    permuted_notices: np.ndarray
-    """int32[notice, permutation] -> notice; NO_NOTICE if no class of ghosts rules it out."""
+    """bool[class of ghosts, label] -> whether the constraint may allow it now or later. Newer labels are possible."""
+    permuted_labels: np.ndarray
+    """int32[label, permutation] -> label; NO_LABEL if no class of ghosts rules it out."""
 
 
 class EntryScratch(NamedTuple):
@@ -138,7 +138,7 @@ def find_reachable(node, ghost_class, graph, is_reached, reached):
             continue
         for edge in range(graph.starts[source], graph.starts[source + 1]):
             target = graph.targets[edge]
-            if not is_reached[target] and is_possible(graph.notices[edge], ghost_class, graph):
+            if not is_reached[target] and is_possible(graph.labels[edge], ghost_class, graph):
                 is_reached[target] = True
                 reached[count] = target
                 count += 1
@@ -148,9 +148,9 @@ def find_reachable(node, ghost_class, graph, is_reached, reached):
 
 
 @inline
-def is_possible(notice, ghost_class, graph):
-    """Return whether the scenario may still allow a step with this notice."""
-    return notice == NO_NOTICE or notice >= graph.is_possible.shape[1] or graph.is_possible[ghost_class, notice]
+def is_possible(label, ghost_class, graph):
+    """Return whether the constraint may still allow a step with this label."""
+    return label == NO_LABEL or label >= graph.is_possible.shape[1] or graph.is_possible[ghost_class, label]
 
 
 @inline
@@ -160,12 +160,12 @@ def effect_in(node, message, effects):
 
 
 @inline
-def notice_in(node, effect, effects, graph):
-    """Return the notice of an effect, with the processes named as in `node`."""
-    notice = effects.notices[effect]
-    if notice == NO_NOTICE or notice >= graph.permuted_notices.shape[0]:
-        return np.int32(NO_NOTICE)
-    return graph.permuted_notices[notice, effects.from_least[node]]
+def label_in(node, effect, effects, graph):
+    """Return the label of an effect, with the processes named as in `node`."""
+    label = effects.labels[effect]
+    if label == NO_LABEL or label >= graph.permuted_labels.shape[0]:
+        return np.int32(NO_LABEL)
+    return graph.permuted_labels[label, effects.from_least[node]]
 
 
 @kernel
@@ -199,7 +199,7 @@ def group_messages(reached, messages, ghost_class, effects, graph, scratch):
             if effects.is_reply[effect]:
                 if is_redundant_reply(effect, later, immediate_reply, node, none, node, effects):
                     effect = none
-            elif not is_possible(notice_in(later, effect, effects, graph), ghost_class, graph):
+            elif not is_possible(label_in(later, effect, effects, graph), ghost_class, graph):
                 effect = none
             scratch.row[column] = effect
         scratch.row[reached.size] = immediate_reply

@@ -1,8 +1,8 @@
-"""An exploration in partitions: parts that are explored separately, and together contain every behaviour.
+"""A case split: cases that are explored separately, and together contain every behaviour.
 
-The model says how it can be divided (`Partitionable`). `PartitionedCheck` explores each partition as a task, divides
+The model says how it can be divided (`Splittable`). `CaseSplit` explores each case as a task, divides
 those again that run out of memory, and saves the finished ones in a `Checkpoint`. `combined` makes one result of them.
-These are not network partitions. See "Partitions" in docs/design/exploration.md.
+See "Case splits" in docs/design/exploration.md.
 """
 
 import hashlib
@@ -23,50 +23,50 @@ from raftproof.engine.result import Counterexample, PropertyResult, Result
 from raftproof.files import MIB
 from raftproof.tasks import Tasks, WorkerLostError
 
-Partition = tuple[int, ...]
+Case = tuple[int, ...]
 """The choices that are fixed. Their meaning is the model's."""
 
-WHOLE: Partition = ()
+WHOLE: Case = ()
 """The undivided system."""
 
-Results = dict[Partition, Result | None]
-"""The partitions of a check. One has None if it has not run yet, or if its workers died."""
+Results = dict[Case, Result | None]
+"""The cases of a check. One has None if it has not run yet, or if its workers died."""
 
 CHECKSUM_BYTES = 32
 
-MIN_PARTITION_BYTES = 400 * MIB
-"""Fewer partitions run at a time if each would get less memory. Python and its libraries need half of it."""
+MIN_CASE_BYTES = 400 * MIB
+"""Fewer cases run at a time if each would get less memory. Python and its libraries need half of it."""
 
 
-class Partitionable(Protocol):
+class Splittable(Protocol):
     """A description of a system and its properties, which can be pickled. Its `repr` identifies it in checkpoints."""
 
-    def parts(self, partition: Partition) -> Sequence[Partition]:
-        """Return smaller partitions that together have all behaviours of this one; none if it cannot be divided."""
+    def parts(self, case: Case) -> Sequence[Case]:
+        """Return smaller cases that together have all behaviours of this one; none if it cannot be divided."""
 
-    def check(self, partition: Partition, **options: Any) -> Result:
-        """Call `check` for a partition, with these options."""
+    def check(self, case: Case, **options: Any) -> Result:
+        """Call `check` for a case, with these options."""
 
-    def name(self, partition: Partition) -> str:
-        """Return a partition in words."""
+    def name(self, case: Case) -> str:
+        """Return a case in words."""
 
 
-class PartitionTask(NamedTuple):
-    """The exploration of a partition."""
+class CaseTask(NamedTuple):
+    """The exploration of a case."""
 
-    problem: Partitionable
-    partition: Partition
+    problem: Splittable
+    case: Case
     limits: Limits
     workers: int
 
 
-def run_task(task: PartitionTask) -> Result:
-    is_part = task.partition != WHOLE  # to count the combinations that partitions share once
-    return task.problem.check(task.partition, **asdict(task.limits), workers=task.workers, fingerprints=is_part)
+def run_task(task: CaseTask) -> Result:
+    is_part = task.case != WHOLE  # to count the vectors that cases share once
+    return task.problem.check(task.case, **asdict(task.limits), workers=task.workers, fingerprints=is_part)
 
 
 def lacks_memory(result: Result | None) -> bool:
-    """Return whether a partition was too large. A worker that dies in every attempt probably lacks memory too."""
+    """Return whether a case was too large. A worker that dies in every attempt probably lacks memory too."""
     return result is None or ("memory" in (result.limit or "") and not result.counterexample)
 
 
@@ -75,25 +75,25 @@ def lacks_time(result: Result) -> bool:
 
 
 class Checkpoint:
-    """The results of finished partitions, a file for each, with a checksum. Without a folder, they are only in memory.
+    """The results of finished cases, a file for each, with a checksum. Without a folder, they are only in memory.
 
     A damaged file counts as missing, and one that cannot be written is tried again later.
     """
 
-    def __init__(self, folder: Path | None, problem: Partitionable, warn: Callable[[str], None]) -> None:
+    def __init__(self, folder: Path | None, problem: Splittable, warn: Callable[[str], None]) -> None:
         self._folder = folder
         self._problem = repr(problem)
         self._warn = warn
         self._unsaved: dict[str, Result] = {}
 
-    def _file_name(self, partition: Partition, memory: int | None) -> str:
+    def _file_name(self, case: Case, memory: int | None) -> str:
         """Return the name for a complete result (`memory` is None), or for one that was too large for this memory."""
-        digest = hashlib.sha256(f"{self._problem} {partition} {memory}".encode()).hexdigest()
-        return f"{digest[:32]}.cell"  # the suffix is older than the name "partition"
+        digest = hashlib.sha256(f"{self._problem} {case} {memory}".encode()).hexdigest()
+        return f"{digest[:32]}.cell"
 
-    def load(self, partition: Partition, memory: int | None) -> Result | None:
-        """Return the result of a partition that is complete, or was too large for this memory."""
-        return self._read(self._file_name(partition, None)) or self._read(self._file_name(partition, memory))
+    def load(self, case: Case, memory: int | None) -> Result | None:
+        """Return the result of a case that is complete, or was too large for this memory."""
+        return self._read(self._file_name(case, None)) or self._read(self._file_name(case, memory))
 
     def _read(self, name: str) -> Result | None:
         if name in self._unsaved or self._folder is None:
@@ -105,12 +105,12 @@ class Checkpoint:
                 return msgspec.msgpack.decode(encoded, type=SavedResult)
         return None
 
-    def save(self, partition: Partition, memory: int | None, result: Result) -> None:
+    def save(self, case: Case, memory: int | None, result: Result) -> None:
         """Keep a result if it would be the same next time. A violation is not kept: it has values of the model."""
         if result.complete and not result.counterexample:
-            self._unsaved[self._file_name(partition, None)] = result
+            self._unsaved[self._file_name(case, None)] = result
         elif memory and lacks_memory(result):
-            self._unsaved[self._file_name(partition, memory)] = result
+            self._unsaved[self._file_name(case, memory)] = result
         if self._folder is None:
             return
         try:
@@ -123,12 +123,12 @@ class Checkpoint:
                 del self._unsaved[name]
         except OSError as error:
             self._warn(
-                f"cannot write to {self._folder}: {error.strerror}; partitions not saved so far: {len(self._unsaved)}"
+                f"cannot write to {self._folder}: {error.strerror}; cases not saved so far: {len(self._unsaved)}"
             )
 
 
 def checksum(name: str, encoded: bytes) -> bytes:
-    """Return the checksum of a file. It includes the name, so the file cannot count for another partition."""
+    """Return the checksum of a file. It includes the name, so the file cannot count for another case."""
     return hashlib.sha256(name.encode() + encoded).digest()
 
 
@@ -139,16 +139,16 @@ class SavedResult(Result):
     counterexample: None
 
 
-class PartitionedCheck:
-    """Explores a system in partitions, and divides a partition again if it does not fit into memory.
+class CaseSplit:
+    """Explores a system in cases, and divides a case again if it does not fit into memory.
 
-    `limits.max_memory` is shared by the partitions that run on this machine; elsewhere it is for each partition.
-    `max_states` is for each partition, `max_seconds` for all. `note` gets a line for each finished partition.
+    `limits.max_memory` is shared by the cases that run on this machine; elsewhere it is for each case.
+    `max_states` is for each case, `max_seconds` for all. `note` gets a line for each finished case.
     """
 
     def __init__(
         self,
-        problem: Partitionable,
+        problem: Splittable,
         tasks: Tasks,
         limits: Limits,
         folder: Path | None = None,
@@ -161,12 +161,12 @@ class PartitionedCheck:
         self._checkpoint = Checkpoint(folder, problem, note)
         self._budget = Budget(limits, None)
 
-    def run(self, min_partitions: int = 1) -> Result:
-        """Return one result for all partitions. Ctrl-C makes it inconclusive, or is raised if there is none yet."""
-        partitions = [WHOLE]
-        while len(partitions) < min_partitions and self._problem.parts(partitions[0]):
-            partitions = self._parts_of(partitions)
-        results: Results = dict.fromkeys(partitions)
+    def run(self, min_cases: int = 1) -> Result:
+        """Return one result for all cases. Ctrl-C makes it inconclusive, or is raised if there is none yet."""
+        cases = [WHOLE]
+        while len(cases) < min_cases and self._problem.parts(cases[0]):
+            cases = self._parts_of(cases)
+        results: Results = dict.fromkeys(cases)
         stop = "out of memory, or its workers were killed"
         try:
             found = next((each.counterexample for each in self._explore(results) if each.counterexample), None)
@@ -178,90 +178,90 @@ class PartitionedCheck:
             stop = "interrupted"
         if not any(results.values()):
             raise WorkerLostError(f"the exploration ran {stop}")
-        return combined([results[partition] for partition in sorted(results)], stop, self._budget.seconds)
+        return combined([results[case] for case in sorted(results)], stop, self._budget.seconds)
 
     def _shortest_violation(self, found: Counterexample) -> Results | None:
-        """Search again, so that the counterexample does not depend on which partition has finished first.
+        """Search again, so that the counterexample does not depend on which case has finished first.
 
         The undivided check comes first. If it is too large, its parts are searched to the depth of the known violation.
         """
-        self._note(f"{found.violated} is violated; searching all partitions for the shortest counterexample")
+        self._note(f"{found.violated} is violated; searching all cases for the shortest counterexample")
         results: Results = {WHOLE: None}
         for _ in self._explore(results, found.length):
             pass
         return results if any(result and result.counterexample for result in results.values()) else None
 
     def _explore(self, results: Results, max_depth: int | None = None) -> Iterator[Result]:
-        """Explore the partitions of `results`; enter and yield each result.
+        """Explore the cases of `results`; enter and yield each result.
 
-        A partition that is too large is replaced by its parts. If it has none, it runs again alone, with all memory.
+        A case that is too large is replaced by its parts. If it has none, it runs again alone, with all memory.
         """
-        partitions = list(results)
+        cases = list(results)
         max_width = self._tasks.width
-        while partitions:
-            width, memory = self._share_memory(min(max_width, len(partitions)))
-            for partition, result in self._run_all(partitions, width, memory, max_depth):
-                results[partition] = result
+        while cases:
+            width, memory = self._share_memory(min(max_width, len(cases)))
+            for case, result in self._run_all(cases, width, memory, max_depth):
+                results[case] = result
                 if result:
                     yield result
-                    is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(partition)
+                    is_hopeless = lacks_memory(result) and width == 1 and not self._can_divide(case)
                     if is_hopeless or lacks_time(result):
                         return
-            too_large = [partition for partition in partitions if lacks_memory(results[partition])]
-            divisible = [partition for partition in too_large if self._can_divide(partition)]
+            too_large = [case for case in cases if lacks_memory(results[case])]
+            divisible = [case for case in too_large if self._can_divide(case)]
             if divisible:
-                partitions = self._parts_of(divisible)
+                cases = self._parts_of(divisible)
                 max_width = self._tasks.width
-                results.update(dict.fromkeys(partitions))
-                for partition in divisible:
-                    del results[partition]
+                results.update(dict.fromkeys(cases))
+                for case in divisible:
+                    del results[case]
             elif width > 1 and self._tasks.shares_memory:
-                partitions = too_large
+                cases = too_large
                 max_width = 1
             else:
                 return
 
     def _share_memory(self, max_width: int) -> tuple[int, int | None]:
-        """Return how many partitions run at a time, and the memory of each."""
+        """Return how many cases run at a time, and the memory of each."""
         memory = self._limits.max_memory
         if not (memory and self._tasks.shares_memory):
             return max_width, memory
-        width = max(1, min(max_width, memory // MIN_PARTITION_BYTES))
+        width = max(1, min(max_width, memory // MIN_CASE_BYTES))
         return width, memory // width
 
-    def _parts_of(self, partitions: list[Partition]) -> list[Partition]:
-        return [part for partition in partitions for part in self._problem.parts(partition)]
+    def _parts_of(self, cases: list[Case]) -> list[Case]:
+        return [part for case in cases for part in self._problem.parts(case)]
 
-    def _can_divide(self, partition: Partition) -> bool:
-        """Return whether smaller partitions exist. They do not help if the libraries alone fill the memory."""
-        return bool(self._problem.parts(partition)) and (self._limits.max_memory or math.inf) > MIN_PARTITION_BYTES / 2
+    def _can_divide(self, case: Case) -> bool:
+        """Return whether smaller cases exist. They do not help if the libraries alone fill the memory."""
+        return bool(self._problem.parts(case)) and (self._limits.max_memory or math.inf) > MIN_CASE_BYTES / 2
 
     def _run_all(
-        self, partitions: list[Partition], width: int, memory: int | None, max_depth: int | None
-    ) -> Iterator[tuple[Partition, Result | None]]:
-        """Yield the results of partitions: first those of the checkpoint, then the others as they finish."""
+        self, cases: list[Case], width: int, memory: int | None, max_depth: int | None
+    ) -> Iterator[tuple[Case, Result | None]]:
+        """Yield the results of cases: first those of the checkpoint, then the others as they finish."""
 
-        def task_of(partition: Partition) -> PartitionTask:
-            depth = max_depth if max_depth and partition != WHOLE else self._limits.max_depth
+        def task_of(case: Case) -> CaseTask:
+            depth = max_depth if max_depth and case != WHOLE else self._limits.max_depth
             limits = replace(self._budget.remaining_limits(), max_memory=memory, max_depth=depth)
             threads = self._tasks.width // width if self._tasks.shares_memory else 1
-            return PartitionTask(self._problem, partition, limits, threads)
+            return CaseTask(self._problem, case, limits, threads)
 
-        loaded = {partition: self._checkpoint.load(partition, memory) for partition in partitions}
-        saved = {partition: result for partition, result in loaded.items() if result}
+        loaded = {case: self._checkpoint.load(case, memory) for case in cases}
+        saved = {case: result for case, result in loaded.items() if result}
         if saved:
-            self._note(f"{len(saved)} of {len(partitions)} partitions were explored before")
+            self._note(f"{len(saved)} of {len(cases)} cases were explored before")
         yield from saved.items()
         # A task is made only when it starts, so that it gets the time that is left then.
-        tasks = (task_of(partition) for partition in partitions if partition not in saved)
+        tasks = (task_of(case) for case in cases if case not in saved)
         for done, (task, result) in enumerate(self._tasks.completed(run_task, tasks, width), len(saved) + 1):
             if result:
-                self._checkpoint.save(task.partition, memory, result)
-            name = self._problem.name(task.partition)
-            self._note(f"partition {done} of {len(partitions)} ({name}): {outcome_text(result)}")
+                self._checkpoint.save(task.case, memory, result)
+            name = self._problem.name(task.case)
+            self._note(f"case {done} of {len(cases)} ({name}): {outcome_text(result)}")
             if result and lacks_time(result):
                 result = replace(result, limit=f"max_seconds={self._limits.max_seconds:g}")
-            yield task.partition, result
+            yield task.case, result
 
 
 def outcome_text(result: Result | None) -> str:
@@ -276,16 +276,16 @@ def outcome_text(result: Result | None) -> str:
     return f"{ending}, {result.states:,} states, {result.seconds:.0f} s, {result.peak_memory // MIB:,} MiB"
 
 
-def combined(partitions: Sequence[Result | None], stop: str, seconds: float, noun: str = "partitions") -> Result:
-    """Return the result for a whole system. Partitions without a result have ended for the reason `stop`."""
-    results = [result for result in partitions if result]
-    if len(partitions) == 1:
+def combined(cases: Sequence[Result | None], stop: str, seconds: float, noun: str = "cases") -> Result:
+    """Return the result for a whole system. Cases without a result have ended for the reason `stop`."""
+    results = [result for result in cases if result]
+    if len(cases) == 1:
         return replace(results[0], seconds=seconds)
     # The result with the shortest counterexample, if any has one, gives the fields that are not combined.
     main = min(results, key=lambda result: result.counterexample.length if result.counterexample else math.inf)
     found = main.counterexample
     completed = sum(result.complete for result in results)
-    complete = completed == len(partitions)
+    complete = completed == len(cases)
     by_name: dict[str, PropertyResult] = {}
     for result in (*results, main):
         by_name.update({checked.name: checked for checked in result.properties})
@@ -296,7 +296,7 @@ def combined(partitions: Sequence[Result | None], stop: str, seconds: float, nou
     if not complete and not found:
         limits = [result.limit for result in results if result.limit]
         limit = limits[0] if limits and stop != "interrupted" else stop
-        warning = f"{completed} of {len(partitions)} {noun} are complete"
+        warning = f"{completed} of {len(cases)} {noun} are complete"
     elif complete and all(result.warning == NO_TRANSITION for result in results):
         verdict = "vacuous"
         warning = NO_TRANSITION
@@ -311,12 +311,12 @@ def combined(partitions: Sequence[Result | None], stop: str, seconds: float, nou
         depth=main.depth if found else max(result.depth for result in results),
         local_states=sum(result.local_states for result in results),
         local_transitions=sum(result.local_transitions for result in results),
-        local_tuples=count_combinations(results) if all(result.fingerprints for result in results) else None,
+        local_vectors=count_vectors(results) if all(result.fingerprints for result in results) else None,
         seconds=seconds,
         peak_memory=max(result.peak_memory for result in results),
         properties=properties,
         warning=warning,
-        partitions=len(partitions),
+        cases=len(cases),
         all_states=None,
         stuck=None,
         unused=None,
@@ -326,7 +326,7 @@ def combined(partitions: Sequence[Result | None], stop: str, seconds: float, nou
 
 
 def combined_property(checked: PropertyResult, results: Sequence[Result], complete: bool) -> PropertyResult:
-    """Combine the results of a property: `always` must hold in every partition, `sometimes` in any."""
+    """Combine the results of a property: `always` must hold in every case, `sometimes` in any."""
     depths: list[int] = []
     for result in results:
         same = [each for each in result.properties if each.name == checked.name]
@@ -336,8 +336,8 @@ def combined_property(checked: PropertyResult, results: Sequence[Result], comple
     return checked if complete or checked.verdict == "violated" else replace(checked, verdict="inconclusive")
 
 
-def count_combinations(results: Sequence[Result]) -> int:
-    """Count the distinct combinations of all results, with their permutations; see `Result.fingerprints`."""
+def count_vectors(results: Sequence[Result]) -> int:
+    """Count the distinct vectors of all results, with their permutations; see `Result.fingerprints`."""
     rows = np.frombuffer(b"".join(result.fingerprints for result in results), "<u8").reshape(-1, 2)
     hashes, permutation_counts = rows.T
     _, first_of_each = np.unique(hashes, return_index=True)

@@ -1,6 +1,6 @@
 """Executes deliveries in advance, to learn the *effect* of each message in each node.
 
-An effect is a number. Two deliveries have the same one if they give the same next state, messages and notice; one that
+An effect is a number. Two deliveries have the same one if they give the same next state, messages and label; one that
 changes nothing has NO_EFFECT. `relevance_kernels` compares these numbers, and documents the arrays.
 
 Many of these deliveries occur in no real behaviour. So they are kept apart from the steps of the search:
@@ -16,15 +16,15 @@ from typing import NamedTuple, NoReturn
 import numpy as np
 
 from raftproof.engine.audit.determinism import MIN_CALLS, Repetition
-from raftproof.engine.covering.relevance_kernels import NO_EFFECT, EffectArrays
 from raftproof.engine.semantics import execute_step, without_traceback
+from raftproof.engine.subsumption.relevance_kernels import NO_EFFECT, EffectArrays
 from raftproof.engine.symmetry import inverse
 from raftproof.engine.tables.columns import Array, Column, ExactInterner, Interner, with_room
-from raftproof.engine.tables.kernels import NO_NOTICE, UNKNOWN
+from raftproof.engine.tables.kernels import NO_LABEL, UNKNOWN
 from raftproof.engine.tables.row_kernels import LOW_32
 from raftproof.engine.tables.transitions import Tables
 from raftproof.errors import ModelError
-from raftproof.model import Deliver, Envelope, NoticingScenario, Step, Value
+from raftproof.model import Deliver, Envelope, LabelledConstraint, Step, Value
 from raftproof.model.equality import is_identical
 
 
@@ -44,8 +44,8 @@ class Effects:
         self._semantics = tables.semantics
         self._symmetry = tables.symmetry
         self._monitor = tables.monitor
-        scenario = tables.semantics.system.scenario
-        self._scenario = scenario if isinstance(scenario, NoticingScenario) else None
+        constraint = tables.semantics.system.constraint
+        self._constraint = constraint if isinstance(constraint, LabelledConstraint) else None
         self._repetition = Repetition(tables.semantics)
         self._probes = tables.symmetry.step_probes
         self.executed = 0  # the number of deliveries
@@ -64,7 +64,7 @@ class Effects:
 
         # By effect.
         self._is_reply = Column(dtype=np.bool_)
-        self._notices = Column()
+        self._labels = Column()
         self._reply_starts = Column()
         self._reply_lengths = Column()
         self._envelopes = Column()
@@ -86,7 +86,7 @@ class Effects:
             to_least=self._to_least.array,
             from_least=self._from_least.array,
             is_reply=self._is_reply.array,
-            notices=self._notices.array,
+            labels=self._labels.array,
             reply_starts=self._reply_starts.array,
             reply_lengths=self._reply_lengths.array,
             envelopes=self._envelopes.array,
@@ -138,12 +138,12 @@ class Effects:
             return self._new_effect()
         try:
             matters = self._matters_to_properties(row, message, delivery, step)
-            notice = self._scenario.notice(*delivery, step) if self._scenario else None
+            label = self._constraint.label(*delivery, step) if self._constraint else None
         except MemoryError:
             raise
         except Exception:
             matters = True  # it will raise again if the search really makes this delivery
-        return self._new_effect() if matters else self._shared_effect(delivery, step, notice)
+        return self._new_effect() if matters else self._shared_effect(delivery, step, label)
 
     def _delivery(self, row: int, message: int, permutation: int) -> Delivery:
         tables = self._tables
@@ -205,24 +205,24 @@ class Effects:
 
     # Numbering
 
-    def _shared_effect(self, delivery: Delivery, step: Step, notice: Value | None) -> int:
-        """Return the effect that all deliveries with an identical next state, messages and notice have."""
+    def _shared_effect(self, delivery: Delivery, step: Step, label: Value | None) -> int:
+        """Return the effect that all deliveries with an identical next state, messages and label have."""
         before = delivery.before
         stays = step.state is before or (step.state == before and is_identical(step.state, before))
         sent = frozenset(self._semantics.envelopes(delivery.pid, step.sends))
-        only_sends = stays and notice is None
+        only_sends = stays and label is None
         if only_sends and not sent:
             return NO_EFFECT
-        result = self._results.number((stays, None if stays else step.state, sent, notice))
+        result = self._results.number((stays, None if stays else step.state, sent, label))
         if result == len(self._effect_of_result):
-            notice_number = NO_NOTICE if notice is None else self._tables.notices.find(notice)
-            self._effect_of_result.append(self._new_effect(notice_number, sent if only_sends else frozenset()))
+            label_number = NO_LABEL if label is None else self._tables.labels.find(label)
+            self._effect_of_result.append(self._new_effect(label_number, sent if only_sends else frozenset()))
         return self._effect_of_result[result]
 
-    def _new_effect(self, notice: int = NO_NOTICE, reply: frozenset[Envelope] = frozenset()) -> int:
+    def _new_effect(self, label: int = NO_LABEL, reply: frozenset[Envelope] = frozenset()) -> int:
         """Return an effect that equals no earlier one. It is a reply if `reply` has envelopes."""
         numbers = sorted(map(self._envelope_number, reply))
-        self._notices.append(notice)
+        self._labels.append(label)
         self._reply_starts.append(self._envelopes.count)
         self._reply_lengths.append(len(numbers))
         for number in numbers:

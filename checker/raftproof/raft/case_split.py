@@ -1,6 +1,6 @@
-"""Partitions of a check of Raft: each fixes the terms of the client entries, then of the crashes, then of the changes.
+"""The case split of Raft: a case fixes the terms of the client entries, then of the crashes, then of the changes.
 
-No partition names a server, so symmetry is kept. An event that never happens fits every partition.
+No case names a server, so symmetry is kept. An event that never happens fits every case.
 """
 
 from contextlib import suppress
@@ -10,26 +10,26 @@ from itertools import product
 from typing import Any, NamedTuple
 
 from raftproof.engine import Mode, Result, check
-from raftproof.engine.partitions import Partition
+from raftproof.engine.case_split import Case
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.errors import UsageError
-from raftproof.model import FORBID, NoticingScenario, Step, System, Value
+from raftproof.model import FORBID, LabelledConstraint, Step, System, Value
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.coverage import arcs_of, differs_from_raft
 from raftproof.raft.process import Node
 from raftproof.raft.properties import on_request, raft_properties
 from raftproof.raft.rules import code_of, variant_named
-from raftproof.raft.system import LIMITED_BY, History, Notice, Observer, raft_system
+from raftproof.raft.system import LIMITED_BY, ActionLabel, BoundsConstraint, History, raft_system
 
 KINDS = ("requests", "crashes", "changes")
 """The events by whose terms a check is divided, in this order."""
 
 MAX_PARTS = 27
-"""Partitions that one division makes, unless a single event has more possible terms."""
+"""Cases that one division makes, unless a single event has more possible terms."""
 
 
 class CountedEvent(NamedTuple):
-    """An event whose term a partition fixes, such as the second crash."""
+    """An event whose term a case fixes, such as the second crash."""
 
     kind: str
     """The field of `Counts` that counts it."""
@@ -37,16 +37,16 @@ class CountedEvent(NamedTuple):
     """The number of such events before it."""
 
 
-class PartitionNotice(NamedTuple):
+class CaseLabel(NamedTuple):
     """The facts about a step, with the kind and the term of its counted event; the kind is empty if it has none."""
 
-    noticed: Notice
+    inner: ActionLabel
     kind: str = ""
     term: int = 0
 
 
 def events_of(bounds: Bounds) -> list[CountedEvent]:
-    """Return the events in the order in which a partition lists their terms."""
+    """Return the events in the order in which a case lists their terms."""
     return [CountedEvent(kind, earlier) for kind in KINDS for earlier in range(getattr(bounds, LIMITED_BY[kind]))]
 
 
@@ -54,38 +54,38 @@ def terms_of(kind: str, bounds: Bounds) -> range:
     return range(0 if kind == "crashes" else 1, bounds.terms + 1)
 
 
-class PartitionObserver(NoticingScenario):
-    """Forbids the events of other partitions. It has the same ghosts as the undivided check."""
+class CaseConstraint(LabelledConstraint):
+    """Forbids the events of other cases. It has the same ghosts as the undivided check."""
 
-    def __init__(self, bounds: Bounds, partition: Partition) -> None:
-        self._observer = Observer(bounds)
-        self._terms = dict(zip(events_of(bounds), partition, strict=False))
+    def __init__(self, bounds: Bounds, case: Case) -> None:
+        self._constraint = BoundsConstraint(bounds)
+        self._terms = dict(zip(events_of(bounds), case, strict=False))
         self._possible_terms = {kind: terms_of(kind, bounds) for kind, _ in self._terms}
-        self.initial = self._observer.initial
+        self.initial = self._constraint.initial
 
-    def notice(self, pid: int, before: Node, input: Any, step: Step) -> Value | None:
-        noticed = self._observer.notice(pid, before, input, step)
-        if noticed is None:
+    def label(self, pid: int, before: Node, input: Any, step: Step) -> Value | None:
+        label = self._constraint.label(pid, before, input, step)
+        if label is None:
             return None
         for kind, terms in self._possible_terms.items():
-            if getattr(noticed, kind):  # broken rules may reach any term, and it must belong to a partition
+            if getattr(label, kind):  # broken rules may reach any term, and it must belong to a case
                 term = max(terms[0], min(before.server.current_term, terms[-1]))
-                return PartitionNotice(noticed, kind, term)
-        return PartitionNotice(noticed)
+                return CaseLabel(label, kind, term)
+        return CaseLabel(label)
 
     def forbids(self, history: History, pid: int, before: Node, input: Any) -> bool:
         return self.observe(history, pid, before, input, Step(before)) is FORBID
 
-    def update(self, history: History, notice: PartitionNotice) -> Value:
-        noticed, kind, term = notice
+    def update(self, history: History, label: CaseLabel) -> Value:
+        inner, kind, term = label
         if kind and self._terms.get(CountedEvent(kind, getattr(history, kind)), term) != term:
             return FORBID
-        return self._observer.update(history, noticed)
+        return self._constraint.update(history, inner)
 
 
 @dataclass(frozen=True)
 class RaftCheck:
-    """A check as plain values: a `Partitionable`. `variant` and `properties` are names, `code` is from `code_of`."""
+    """A check as plain values: a `Splittable`. `variant` and `properties` are names, `code` is from `code_of`."""
 
     bounds: Bounds
     variant: str | None
@@ -94,10 +94,10 @@ class RaftCheck:
     symmetry: bool
     code: str
 
-    def parts(self, partition: Partition) -> list[Partition]:
-        """Divide a partition by the terms of its next events of one kind; return [] if it cannot be divided."""
-        rest = [event.kind for event in events_of(self.bounds)[len(partition) :]]
-        parts = [partition]
+    def parts(self, case: Case) -> list[Case]:
+        """Divide a case by the terms of its next events of one kind; return [] if it cannot be divided."""
+        rest = [event.kind for event in events_of(self.bounds)[len(case) :]]
+        parts = [case]
         for kind in rest:
             terms = terms_of(kind, self.bounds)
             if len(parts) > 1 and (kind != rest[0] or len(parts) * len(terms) > MAX_PARTS):
@@ -105,18 +105,18 @@ class RaftCheck:
             parts = [(*part, term) for part, term in product(parts, terms)]
         return parts if len(parts) > 1 else []
 
-    def name(self, partition: Partition) -> str:
+    def name(self, case: Case) -> str:
         terms_by_bound: dict[str, list[str]] = {}
-        for event, term in zip(events_of(self.bounds), partition, strict=False):
+        for event, term in zip(events_of(self.bounds), case, strict=False):
             terms_by_bound.setdefault(LIMITED_BY[event.kind], []).append(str(term))
         return "; ".join(f"{bound} in terms {', '.join(terms)}" for bound, terms in terms_by_bound.items()) or "all"
 
-    def system(self, partition: Partition) -> System:
+    def system(self, case: Case) -> System:
         # Unlike Raft, own rules may be asymmetric in a way that only the audit reveals.
         whole = replace(raft_system(self.bounds, variant_named(self.variant)), audit=self.variant is not None)
-        return replace(whole, scenario=PartitionObserver(self.bounds, partition)) if partition else whole
+        return replace(whole, constraint=CaseConstraint(self.bounds, case)) if case else whole
 
-    def check(self, partition: Partition, **options: Any) -> Result:
+    def check(self, case: Case, **options: Any) -> Result:
         if self.code != code_of(self.variant):
             raise UsageError(f"the code of {self.variant} has changed, or is different on a worker")
         variant = variant_named(self.variant)
@@ -125,6 +125,6 @@ class RaftCheck:
         trace_arcs = partial(arcs_of, self.bounds, variant)
         options = {"mode": self.mode, "bounds": self.bounds.to_dict(), "trace_arcs": trace_arcs} | options
         with suppress(AsymmetryError):  # own rules may treat the servers differently
-            return check(self.system(partition), chosen, symmetry=self.symmetry, **options)
+            return check(self.system(case), chosen, symmetry=self.symmetry, **options)
         options["fingerprints"] = False  # those with and without symmetry cannot be compared
-        return check(self.system(partition), chosen, symmetry=False, **options)
+        return check(self.system(case), chosen, symmetry=False, **options)

@@ -1,4 +1,4 @@
-"""The covering search guesses which messages are irrelevant, and corrects wrong guesses."""
+"""The subsumption search guesses which messages are irrelevant, and corrects wrong guesses."""
 
 import sys
 from typing import Any, NamedTuple
@@ -6,12 +6,12 @@ from unittest.mock import patch
 
 import pytest
 
-from raftproof import FORBID, Deliver, NoticingScenario, Send, Step, System, always, always_step, check, sometimes
-from raftproof.engine.covering.search import CoveringSearch
+from raftproof import FORBID, Deliver, LabelledConstraint, Send, Step, System, always, always_step, check, sometimes
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.subsumption.search import SubsumptionSearch
 from tests.support.marks import thorough
 
-covering_module = sys.modules[CoveringSearch.__module__]
+subsumption_module = sys.modules[SubsumptionSearch.__module__]
 
 
 class Sender:
@@ -44,14 +44,14 @@ class Receiver:
         return Step(input.message) if state == "open" and input.message != "open" else Step(state)
 
 
-def search(system: System, properties: Any = (), first_guess: int = 1) -> CoveringSearch:
-    found = CoveringSearch(system, properties, SearchOptions())
-    with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
+def search(system: System, properties: Any = (), first_guess: int = 1) -> SubsumptionSearch:
+    found = SubsumptionSearch(system, properties, SearchOptions())
+    with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
         found.run()
     return found
 
 
-def test_a_wrong_guess_is_noticed_and_the_search_repeated() -> None:
+def test_a_wrong_guess_is_label_and_the_search_repeated() -> None:
     """When the messages are sent nothing is known of a receiver that is open, so one of the two seems superfluous."""
     found = search(System([Sender(), Receiver()]))
     assert found.visited_all
@@ -121,7 +121,7 @@ def test_messages_that_nobody_heeds_are_left_out_of_sight() -> None:
     system = System([Shouter(), Shouter()])
     blind = search(system, first_guess=10**9)
     seeing = search(system)
-    assert blind.local_tuples == seeing.local_tuples == 36
+    assert blind.local_vectors == seeing.local_vectors == 36
     assert (blind.states, seeing.states) == (63**2, 36)
 
 
@@ -133,24 +133,24 @@ def test_a_step_property_sees_deliveries_that_do_nothing() -> None:
     assert check(System([Shouter(), Shouter()]), [seen]).verdict == "holds"
 
 
-class Patience(NoticingScenario):
+class Patience(LabelledConstraint):
     """Counts what is heard: each delivery matters to it, although the process does nothing."""
 
     initial = 0
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Any:
         return "heard" if isinstance(input, Deliver) and input.message[0] == "odd" else None
 
-    def update(self, ghost: int, notice: Any) -> Any:
+    def update(self, ghost: int, label: Any) -> Any:
         return ghost + 1 if ghost < 2 else FORBID
 
 
 def test_a_step_that_changes_only_the_ghost_is_relevant() -> None:
-    system = System([Shouter(), Shouter()], scenario=Patience())
+    system = System([Shouter(), Shouter()], constraint=Patience())
     seen = sometimes("heard twice", lambda _, ghost: ghost == 2, over="cluster")
     reference = check(system, [seen], mode="reference")
     found = search(system, [seen])
-    assert found.local_tuples == reference.local_tuples
+    assert found.local_vectors == reference.local_vectors
     assert found.monitor.results(None, complete=True)[0].verdict == "holds"
 
 
@@ -165,12 +165,12 @@ FIRST_GUESSES = [1, 2, 3, 5, 10**9]
 
 
 def assert_same_as_reference(system: System, properties: Any = (), first_guess: int = 1) -> None:
-    """Both explorers meet the same combinations, and say the same."""
+    """Both explorers meet the same vectors, and say the same."""
     reference = check(system, properties, mode="reference")
-    with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
-        covering = check(system, properties)
-    assert (covering.verdict, covering.local_tuples) == (reference.verdict, reference.local_tuples)
-    assert [p.verdict for p in covering.properties] == [p.verdict for p in reference.properties]
+    with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
+        subsumption = check(system, properties)
+    assert (subsumption.verdict, subsumption.local_vectors) == (reference.verdict, reference.local_vectors)
+    assert [p.verdict for p in subsumption.properties] == [p.verdict for p in reference.properties]
 
 
 class FrailReceiver(Receiver):
@@ -215,18 +215,18 @@ class SenderAndReceiver:
         return Step(state._replace(at=at), (Send(0, message), Send(1, message)))
 
 
-class OneIsDeaf(NoticingScenario):
+class OneIsDeaf(LabelledConstraint):
     """Lets one process be the sender, and only the other hear. The ghost has those who may still hear."""
 
     initial = frozenset({0, 1})
 
-    def notice(self, pid: int, before: Named, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Named, input: Any, step: Step) -> Any:
         if step.state.at.startswith("heard"):
             return ("hears", pid)
         return ("sends", pid) if input in ("this", "that") else None
 
-    def update(self, ghost: Any, notice: Any) -> Any:
-        what, pid = notice
+    def update(self, ghost: Any, label: Any) -> Any:
+        what, pid = label
         if what == "hears":
             return ghost if pid in ghost else FORBID
         return ghost - {pid} if len(ghost) == 2 else FORBID
@@ -245,7 +245,7 @@ def permute(value: Any, permutation: tuple[int, ...]) -> Any:
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_an_input_forbidden_to_one_process_may_be_allowed_to_another(first_guess: int) -> None:
     """The sender is deaf for good; this must not be taken for a deaf receiver, of which the sender is a permutation."""
-    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=permute)
+    system = System([SenderAndReceiver()] * 2, constraint=OneIsDeaf(), permute=permute)
     assert_same_as_reference(system, first_guess=first_guess)
     seen = sometimes("all heard", lambda states, _: "heard that" in {state.at for state in states}, "cluster")
     assert_same_as_reference(system, [seen], first_guess=first_guess)
@@ -263,19 +263,19 @@ class StrictReceiver(Receiver):
         return super().step(state, input)
 
 
-class NeverSeen(NoticingScenario):
+class NeverSeen(LabelledConstraint):
     """Is not prepared for what never happens."""
 
     initial = 0
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Any:
         assert step.state != "never"
         if input == "go":
             return "go"
         return "heard" if pid == 1 and before != step.state and before != "closed" else None
 
-    def update(self, ghost: int, notice: Any) -> Any:
-        if notice == "go":
+    def update(self, ghost: int, label: Any) -> Any:
+        if label == "go":
             return 1
         assert ghost > 0, "nothing is heard before"
         return ghost + 1 if ghost < 3 else FORBID
@@ -298,8 +298,8 @@ def test_an_error_in_an_unreachable_delivery_is_no_violation(first_guess: int) -
 
     for system in (
         System([Sender(), StrictReceiver(7)]),
-        System([Sender(), StrictReceiver(0)], scenario=NeverSeen()),
-        System([Sender(), ForgetfulReceiver()], scenario=NeverSeen()),
+        System([Sender(), StrictReceiver(0)], constraint=NeverSeen()),
+        System([Sender(), ForgetfulReceiver()], constraint=NeverSeen()),
     ):
         assert_same_as_reference(system, first_guess=first_guess)
     for symmetric in (True, False):
@@ -328,23 +328,23 @@ class Voter:
         return Step(state._replace(at="leader")) if state.at == "candidate" else None
 
 
-class OneVote(NoticingScenario):
+class OneVote(LabelledConstraint):
     """Lets one process ask, and one vote."""
 
     initial = 0
 
-    def notice(self, pid: int, before: Named, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Named, input: Any, step: Step) -> Any:
         return step.state.at if step.state.at in {"candidate", "voter"} else None
 
-    def update(self, ghost: int, notice: Any) -> Any:
-        return ghost + 1 if notice == ("candidate", "voter", None)[ghost] else FORBID
+    def update(self, ghost: int, label: Any) -> Any:
+        return ghost + 1 if label == ("candidate", "voter", None)[ghost] else FORBID
 
 
-@pytest.mark.parametrize("mode", ["covering", "exact"])
+@pytest.mark.parametrize("mode", ["subsumption", "bfs"])
 @pytest.mark.parametrize("processes", [3, 5])
 def test_a_step_between_any_two_processes_is_judged(mode: Any, processes: int) -> None:
     """A predicate may name both the process that takes the step and the sender of what it receives."""
-    system = System([Voter(processes)] * processes, scenario=OneVote(), permute=permute)
+    system = System([Voter(processes)] * processes, constraint=OneVote(), permute=permute)
     for pid, sender in ((0, 1), (1, 0), (processes - 1, 0)):
 
         def is_other(before: Named, given: Any, step: Step, names: Any = (pid, sender)) -> bool:
@@ -374,7 +374,7 @@ def test_a_step_property_is_shown_deliveries_that_make_no_difference(pid: int, h
     def hears_it(before: Named, given: Any, step: Step) -> bool:
         return before.at == "open" and isinstance(given, Deliver) and given.message == heard
 
-    with patch.object(covering_module, "FIRST_GUESS_AT", first_guess):
+    with patch.object(subsumption_module, "FIRST_GUESS_AT", first_guess):
         for judge, symmetric in ((is_it, False), (hears_it, True)):
             invariant = always_step("never", lambda *step, judge=judge: not judge(*step), symmetric=symmetric)
             witness = sometimes("once", judge, "step", symmetric=symmetric)
@@ -413,15 +413,15 @@ class Confidant:
         return None
 
 
-class OneSpeaker(NoticingScenario):
+class OneSpeaker(LabelledConstraint):
     """Lets one process speak."""
 
     initial = 0
 
-    def notice(self, pid: int, before: Friend, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Friend, input: Any, step: Step) -> Any:
         return "speaks" if input in ("this", "that") else None
 
-    def update(self, ghost: int, notice: Any) -> Any:
+    def update(self, ghost: int, label: Any) -> Any:
         return 1 if ghost == 0 else FORBID
 
 
@@ -434,7 +434,7 @@ def permute_friends(value: Any, permutation: tuple[int, ...]) -> Any:
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_relevance_depends_on_the_names_in_a_state(first_guess: int) -> None:
-    system = System([Confidant()] * 3, scenario=OneSpeaker(), permute=permute_friends)
+    system = System([Confidant()] * 3, constraint=OneSpeaker(), permute=permute_friends)
     assert_same_as_reference(system, first_guess=first_guess)
 
 
@@ -461,30 +461,30 @@ class Proud(Sender):
         return Step(state + 1) if input == "wait" else super().step(state, input)
 
 
-class Minutes(NoticingScenario):
+class Minutes(LabelledConstraint):
     """Writes down the first message to a process that is open, but only after a long time."""
 
     initial = "nothing"
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Any:
         if before == "open" and input.message != "open":
             return input.message
         return "begin" if step.state == 12 and before != 12 else None
 
-    def update(self, ghost: str, notice: str) -> Any:
-        wanted = "nothing" if notice == "begin" else "begin"
-        return notice if ghost == wanted else FORBID
+    def update(self, ghost: str, label: str) -> Any:
+        wanted = "nothing" if label == "begin" else "begin"
+        return label if ghost == wanted else FORBID
 
 
 @pytest.mark.parametrize("first_guess", FIRST_GUESSES)
 def test_answers_and_minutes_make_a_difference(first_guess: int) -> None:
-    """The scenario forbids at first what it allows later, and tells two messages apart that do nothing else."""
+    """The constraint forbids at first what it allows later, and tells two messages apart that do nothing else."""
     assert_same_as_reference(System([Proud(), Stubborn()]), first_guess=first_guess)
-    assert_same_as_reference(System([Proud(), Stubborn()], scenario=Minutes()), first_guess=first_guess)
+    assert_same_as_reference(System([Proud(), Stubborn()], constraint=Minutes()), first_guess=first_guess)
 
 
 @pytest.mark.parametrize("pid", [0, 1])
 def test_states_are_judged_under_every_name(pid: int) -> None:
-    system = System([SenderAndReceiver()] * 2, scenario=OneIsDeaf(), permute=permute)
+    system = System([SenderAndReceiver()] * 2, constraint=OneIsDeaf(), permute=permute)
     invariant = always("not it", lambda states, _: states[pid].at != "heard this", "cluster")
     assert check(system, [invariant]).verdict == "violated"

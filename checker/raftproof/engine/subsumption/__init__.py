@@ -1,10 +1,10 @@
-"""The covering search (mode "covering"): only states with maximal networks.
+"""The subsumption search (mode "subsumption"): only states with maximal networks.
 
 - `search`: the idea, the loop over rounds and levels, and the paths to violations. Start here.
-- `kernels`, `bit_kernels`: the inner loops, which compute successors and keep those that are not covered.
+- `kernels`, `bit_kernels`: the inner loops, which compute successors and keep those that are not subsumed.
 - `antichains`: the kept states.
 - `relevance`, `relevance_kernels`: which messages can no longer matter to a process.
 - `effects`: the result of each message in each node, from which relevance is computed.
 
-`raftproof.engine.tables` defines node, step, combination and cache miss.
+`raftproof.engine.tables` defines node, step, vector and cache miss.
 """

@@ -1,4 +1,4 @@
-"""Merged states contain all reachable states, and unreachable ones never decide a verdict."""
+"""Abstract states contain all reachable states, and unreachable ones never decide a verdict."""
 
 from dataclasses import replace
 from typing import Any
@@ -9,17 +9,17 @@ from hypothesis import strategies as st
 
 from raftproof import Deliver, Network, Progress, Property, Send, Step, System, always, check, sometimes
 from raftproof.engine import GlobalState
-from raftproof.engine.covering.search import CoveringSearch
-from raftproof.engine.merging import local_search
-from raftproof.engine.merging.search import MergingSearch
+from raftproof.engine.abstraction import local_search
+from raftproof.engine.abstraction.search import AbstractionSearch
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.errors import UsageError
 from raftproof.raft import MUTANTS, Bounds, raft_properties, raft_system, safety
 from tests.conftest import cases
 from tests.support.marks import thorough, thorough_except
 from tests.support.models import tables
 
-summaries = st.sampled_from(
+local_keys = st.sampled_from(
     [
         lambda before, state: state,
         lambda before, state: state.at % 2,
@@ -28,10 +28,10 @@ summaries = st.sampled_from(
         lambda before, state: state.at == state.pid,  # not symmetric
     ]
 )
-systems = st.builds(replace, tables.systems(), summarize=summaries)
+systems = st.builds(replace, tables.systems(), abstraction_key=local_keys)
 
 
-def combinations(search: CoveringSearch | MergingSearch) -> set[GlobalState]:
+def vectors(search: SubsumptionSearch | AbstractionSearch) -> set[GlobalState]:
     search.run()
     assert search.visited_all
     return {
@@ -43,17 +43,19 @@ def combinations(search: CoveringSearch | MergingSearch) -> set[GlobalState]:
 
 @settings(max_examples=cases(400))
 @given(systems, st.booleans())
-def test_every_reachable_combination_is_in_a_merged_state(system: System, symmetry: bool) -> None:
-    merged = combinations(MergingSearch(system, [], SearchOptions(symmetry=symmetry)))
-    assert merged >= combinations(CoveringSearch(system, [], SearchOptions()))
+def test_every_reachable_vector_is_in_an_abstract_state(system: System, symmetry: bool) -> None:
+    abstract = vectors(AbstractionSearch(system, [], SearchOptions(symmetry=symmetry)))
+    assert abstract >= vectors(SubsumptionSearch(system, [], SearchOptions()))
 
 
 @settings(max_examples=cases(400))
 @given(systems, tables.properties(), st.booleans())
-def test_verdicts_are_those_of_covering_mode(system: System, properties: list[Property], symmetry: bool) -> None:
-    merging, covering = (check(system, properties, mode=mode, symmetry=symmetry) for mode in ("merging", "covering"))
-    assert merging.verdict == covering.verdict
-    assert [p.verdict for p in merging.properties] == [p.verdict for p in covering.properties]
+def test_verdicts_are_those_of_subsumption_mode(system: System, properties: list[Property], symmetry: bool) -> None:
+    abstraction, subsumption = (
+        check(system, properties, mode=mode, symmetry=symmetry) for mode in ("abstraction", "subsumption")
+    )
+    assert abstraction.verdict == subsumption.verdict
+    assert [p.verdict for p in abstraction.properties] == [p.verdict for p in subsumption.properties]
 
 
 @pytest.mark.parametrize(
@@ -66,10 +68,10 @@ def test_verdicts_are_those_of_covering_mode(system: System, properties: list[Pr
     ],
     ids=Bounds.in_short,
 )
-def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
+def test_rafts_local_key_keeps_all_states_and_decides_all_properties(bounds: Bounds) -> None:
     system = raft_system(bounds)
-    merged = combinations(MergingSearch(system, raft_properties(bounds), SearchOptions()))
-    assert merged >= combinations(CoveringSearch(system, [], SearchOptions()))
+    abstract = vectors(AbstractionSearch(system, raft_properties(bounds), SearchOptions()))
+    assert abstract >= vectors(SubsumptionSearch(system, [], SearchOptions()))
 
 
 @pytest.mark.parametrize(
@@ -84,14 +86,14 @@ def test_rafts_summary_keeps_all_states_and_decides_all_properties(bounds: Bound
 def test_no_harmful_mutant_holds(name: str) -> None:
     mutant = MUTANTS[name]
     properties = [checked for checked in safety(mutant.bounds) if checked.name == mutant.violates]
-    search = MergingSearch(raft_system(mutant.bounds, mutant.variant), properties, SearchOptions())
+    search = AbstractionSearch(raft_system(mutant.bounds, mutant.variant), properties, SearchOptions())
     search.run()
     assert not search.visited_all
     assert str(search.inconclusive_reason).endswith("may be violated")
 
 
 class Coin:
-    """Sends itself heads or tails, never both, and collects the messages. Merged, it gets both."""
+    """Sends itself heads or tails, never both, and collects the messages. Abstract, it gets both."""
 
     def initial(self, pid: int) -> None:
         return None
@@ -105,7 +107,7 @@ class Coin:
         return Step(frozenset(), (Send(0, input),))
 
 
-COIN = System([Coin()], summarize=lambda before, state: 0)
+COIN = System([Coin()], abstraction_key=lambda before, state: 0)
 
 
 @pytest.mark.parametrize(
@@ -122,8 +124,8 @@ COIN = System([Coin()], summarize=lambda before, state: 0)
 )
 def test_unreachable_states_decide_nothing(checked: Property, verdict: str, note: str) -> None:
     reports: list[Progress] = []
-    result = check(COIN, [checked], mode="merging", progress=reports.append)
-    assert (result.verdict, result.mode) == (verdict, "covering" if note else "merging")
+    result = check(COIN, [checked], mode="abstraction", progress=reports.append)
+    assert (result.verdict, result.mode) == (verdict, "subsumption" if note else "abstraction")
     assert note in "".join(report.note for report in reports)
 
 
@@ -132,10 +134,10 @@ class EndlessCoin(Coin):
         return Step(state | {len(state)}) if len(state or ()) > 1 else super().step(state, input)
 
 
-def test_endless_unreachable_states_are_left_to_covering_mode(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_endless_unreachable_states_are_left_to_subsumption_mode(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(local_search, "MAX_SET_SIZE", 100)
-    result = check(replace(COIN, processes=[EndlessCoin()]), [], mode="merging")
-    assert (result.verdict, result.mode) == ("holds", "covering")
+    result = check(replace(COIN, processes=[EndlessCoin()]), [], mode="abstraction")
+    assert (result.verdict, result.mode) == ("holds", "subsumption")
 
 
 class Counter:
@@ -150,12 +152,12 @@ class Counter:
 
 
 @pytest.mark.parametrize("limit", [{"max_states": 1_000}, {"max_seconds": 0.01}])
-def test_a_merged_state_that_grows_without_end_reaches_the_limits(limit: dict[str, Any]) -> None:
-    result = check(replace(COIN, processes=[Counter()]), [], mode="merging", **limit)
+def test_an_abstract_state_that_grows_without_end_reaches_the_limits(limit: dict[str, Any]) -> None:
+    result = check(replace(COIN, processes=[Counter()]), [], mode="abstraction", **limit)
     assert (result.verdict, result.complete) == ("inconclusive", False)
 
 
-@pytest.mark.parametrize("change", [{"summarize": None}, {"network": Network.FIFO}])
+@pytest.mark.parametrize("change", [{"abstraction_key": None}, {"network": Network.FIFO}])
 def test_other_systems_are_refused(change: dict[str, Any]) -> None:
-    with pytest.raises(UsageError, match="merging mode needs"):
-        check(replace(COIN, **change), [], mode="merging")
+    with pytest.raises(UsageError, match="abstraction mode needs"):
+        check(replace(COIN, **change), [], mode="abstraction")

@@ -6,8 +6,8 @@ search has seen so far. It may miss steps, and so call too many messages irrelev
 `Relevance.confirm` renews the guess, and tests whether all results of the old one still hold. "Guess and verify" in
 docs/design/exploration.md explains why that is safe.
 
-The reachable nodes also depend on the ghost: after the last crash that the scenario allows, the nodes behind a crash
-are out of reach. Ghosts that may still allow the same notices form a *class*. The results are computed on demand, as
+The reachable nodes also depend on the ghost: after the last crash that the constraint allows, the nodes behind a crash
+are out of reach. Ghosts that may still allow the same labels form a *class*. The results are computed on demand, as
 one *entry* for each node and class.
 """
 
@@ -16,10 +16,10 @@ from typing import NamedTuple
 
 import numpy as np
 
-from raftproof.engine.covering import relevance_kernels as kernels
-from raftproof.engine.covering.bit_kernels import WORD_BITS
-from raftproof.engine.covering.effects import Effects
-from raftproof.engine.covering.relevance_kernels import (
+from raftproof.engine.subsumption import relevance_kernels as kernels
+from raftproof.engine.subsumption.bit_kernels import WORD_BITS
+from raftproof.engine.subsumption.effects import Effects
+from raftproof.engine.subsumption.relevance_kernels import (
     ALWAYS_ROW,
     FIRST_GROUP_ROW,
     EffectArrays,
@@ -28,16 +28,16 @@ from raftproof.engine.covering.relevance_kernels import (
     RelevanceArrays,
 )
 from raftproof.engine.tables.columns import Array, Column, with_room
-from raftproof.engine.tables.kernels import AFTER, FORBIDDEN_GHOST, HAS_OUTCOME, NO_NOTICE, NOTICE, UNKNOWN
+from raftproof.engine.tables.kernels import AFTER, FORBIDDEN_GHOST, HAS_OUTCOME, LABEL, NO_LABEL, UNKNOWN
 from raftproof.engine.tables.miss_kernels import MISS_CLOSURE
 from raftproof.engine.tables.misses import keys_by_kind, new_misses
 from raftproof.engine.tables.row_kernels import EMPTY, LOW_32
 from raftproof.engine.tables.search import Threads
 from raftproof.engine.tables.transitions import Tables
-from raftproof.model import NoticingScenario
+from raftproof.model import LabelledConstraint
 
 NEW_GHOSTS = 0
-"""The class of the ghosts that are newer than the guess. Every notice is possible for them."""
+"""The class of the ghosts that are newer than the guess. Every label is possible for them."""
 
 ENTRIES_AT_ONCE = 2
 """Entries that are computed in parallel. Each needs a table of all its messages and reachable nodes."""
@@ -47,12 +47,12 @@ MAX_MISSES = 1 << 16
 
 
 class GhostClasses(NamedTuple):
-    """The ghosts, grouped by the notices that the scenario may allow now or after further steps."""
+    """The ghosts, grouped by the labels that the constraint may allow now or after further steps."""
 
     of_ghost: Array
     """[ghost] -> class, never NEW_GHOSTS."""
     is_possible: Array
-    """bool[class, notice]."""
+    """bool[class, label]."""
 
 
 class EntryTask(NamedTuple):
@@ -77,9 +77,9 @@ class Relevance:
     _entries: Array
 
     def __init__(self, tables: Tables, effects: Effects, threads: Threads) -> None:
-        scenario = tables.semantics.system.scenario
-        # A plain scenario may react to any step, so no delivery can be known to have no effect.
-        self.is_used = scenario is None or isinstance(scenario, NoticingScenario)
+        constraint = tables.semantics.system.constraint
+        # A plain constraint may react to any step, so no delivery can be known to have no effect.
+        self.is_used = constraint is None or isinstance(constraint, LabelledConstraint)
         self._tables = tables
         self._effects = effects
         self._threads = threads
@@ -128,11 +128,11 @@ class Relevance:
             classes = classify_ghosts(tables)
         else:
             classes = GhostClasses(of_ghost=np.zeros(0, int), is_possible=np.ones((1, 0), np.bool_))
-        limited = np.flatnonzero(~classes.is_possible.all(axis=0))  # the notices that some class rules out
-        permuted_notices = tables.permuted_notices(limited)
+        limited = np.flatnonzero(~classes.is_possible.all(axis=0))  # the labels that some class rules out
+        permuted_labels = tables.permuted_labels(limited)
         # If the limits name no process, the permutations of a node can share the work for their entries.
-        self._limits_are_symmetric = bool((permuted_notices[limited] == limited[:, np.newaxis]).all())
-        self._graph = node_graph(tables, classes.is_possible, permuted_notices) if self.is_used else None
+        self._limits_are_symmetric = bool((permuted_labels[limited] == limited[:, np.newaxis]).all())
+        self._graph = node_graph(tables, classes.is_possible, permuted_labels) if self.is_used else None
 
         self._ghost_classes = Column(fill=NEW_GHOSTS)
         self._ghost_classes.extend(classes.of_ghost)
@@ -260,15 +260,15 @@ def is_still_irrelevant(old: RelevanceArrays, old_entry: int, new: RelevanceArra
 
 
 def classify_ghosts(tables: Tables) -> GhostClasses:
-    """Group the known ghosts. A notice is possible for a ghost if it, or any ghost after it, allows the notice."""
+    """Group the known ghosts. A label is possible for a ghost if it, or any ghost after it, allows the label."""
     keys, next_ghosts = tables.next_ghosts.entries()
     is_forbidden = next_ghosts == FORBIDDEN_GHOST
-    limited = np.unique(keys[is_forbidden] & LOW_32).tolist()  # all other notices are possible for every ghost
+    limited = np.unique(keys[is_forbidden] & LOW_32).tolist()  # all other labels are possible for every ghost
     possible = np.zeros((len(tables.ghosts), len(limited)), np.bool_)
     for ghost in range(len(tables.ghosts)):
-        possible[ghost] = [tables.allows(ghost, notice) for notice in limited]
+        possible[ghost] = [tables.allows(ghost, label) for label in limited]
 
-    # Spread the notices backwards along the steps between ghosts, under every permutation, up to a fixed point.
+    # Spread the labels backwards along the steps between ghosts, under every permutation, up to a fixed point.
     sources = tables.permuted_ghosts.array[keys[~is_forbidden] >> 32].reshape(-1)
     targets = tables.permuted_ghosts.array[next_ghosts[~is_forbidden]].reshape(-1)
     while limited:
@@ -279,12 +279,12 @@ def classify_ghosts(tables: Tables) -> GhostClasses:
 
     distinct_rows, row_of_ghost = np.unique(possible, axis=0, return_inverse=True)
     first_class = NEW_GHOSTS + 1
-    is_possible = np.ones((first_class + len(distinct_rows), len(tables.notices)), np.bool_)
+    is_possible = np.ones((first_class + len(distinct_rows), len(tables.labels)), np.bool_)
     is_possible[first_class:, limited] = distinct_rows
     return GhostClasses(first_class + row_of_ghost.reshape(-1), is_possible)
 
 
-def node_graph(tables: Tables, is_possible: Array, permuted_notices: Array) -> NodeGraph:
+def node_graph(tables: Tables, is_possible: Array, permuted_labels: Array) -> NodeGraph:
     """Return the steps that the search has taken from one node to another, under every permutation."""
     steps = tables.step_rows.array[: tables.step_rows.count]
     befores = tables.befores.array[: tables.step_rows.count]
@@ -295,17 +295,17 @@ def node_graph(tables: Tables, is_possible: Array, permuted_notices: Array) -> N
     # Each of these three is indexed by step and permutation.
     sources = tables.permuted_nodes.array[befores]
     targets = tables.permuted_nodes.array[steps[:, AFTER]]
-    notices = np.full(sources.shape, NO_NOTICE, np.int32)
-    has_notice = steps[:, NOTICE] != NO_NOTICE
-    notices[has_notice] = permuted_notices[steps[has_notice, NOTICE]]
+    labels = np.full(sources.shape, NO_LABEL, np.int32)
+    has_label = steps[:, LABEL] != NO_LABEL
+    labels[has_label] = permuted_labels[steps[has_label, LABEL]]
 
-    edges = np.stack([sources, targets, notices], axis=-1).reshape(-1, 3)
-    edge_sources, edge_targets, edge_notices = np.unique(edges, axis=0).T  # sorted by source
+    edges = np.stack([sources, targets, labels], axis=-1).reshape(-1, 3)
+    edge_sources, edge_targets, edge_labels = np.unique(edges, axis=0).T  # sorted by source
     return NodeGraph(
         starts=np.searchsorted(edge_sources, np.arange(len(tables.nodes) + 1)).astype(np.int64),
         # numba would compile the kernels once more for arrays with another layout.
         targets=np.ascontiguousarray(edge_targets),
-        notices=np.ascontiguousarray(edge_notices),
+        labels=np.ascontiguousarray(edge_labels),
         is_possible=np.ascontiguousarray(is_possible),
-        permuted_notices=permuted_notices,
+        permuted_labels=permuted_labels,
     )

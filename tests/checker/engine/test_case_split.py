@@ -1,4 +1,4 @@
-"""A search in partitions has the result of the undivided one, for any memory, interruption and damaged checkpoint."""
+"""A case split has the result of the undivided search, for any memory, interruption and damaged checkpoint."""
 
 import errno
 from collections.abc import Callable
@@ -12,11 +12,11 @@ from hypothesis import strategies as st
 
 from raftproof import FORBID, Property, Result, Step, System, check
 from raftproof.budget import Limits
-from raftproof.engine.covering.search import CoveringSearch
-from raftproof.engine.partitions import Partition, PartitionedCheck
+from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.engine.protocol import SearchOptions
+from raftproof.engine.subsumption.search import SubsumptionSearch
 from raftproof.raft import MUTANTS, Bounds, raft_properties
-from raftproof.raft.partitions import RaftCheck
+from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.rules import code_of
 from raftproof.tasks import Tasks
 from tests.conftest import cases
@@ -29,23 +29,23 @@ MEMORY = Limits(max_memory=1 << 40)
 def summary(result: Result) -> tuple[Any, ...]:
     if result.counterexample:
         return result.verdict, result.counterexample.length
-    return result.verdict, result.local_tuples, [checked.verdict for checked in result.properties]
+    return result.verdict, result.local_vectors, [checked.verdict for checked in result.properties]
 
 
-class ParityBudget(tables.NoticingBudget):
-    """A partition fixes whether each use of the input i0 is in an even state."""
+class ParityBudget(tables.LabelledBudget):
+    """A case fixes whether each use of the input i0 is in an even state."""
 
-    def __init__(self, partition: Partition) -> None:
+    def __init__(self, case: Case) -> None:
         super().__init__(2, 2)
-        self.partition = partition
+        self.case = case
 
-    def notice(self, pid: int, before: Any, input: Any, step: Step) -> Any:
-        noticed = super().notice(pid, before, input, step)
-        return noticed and (noticed, before.at % 2)
+    def label(self, pid: int, before: Any, input: Any, step: Step) -> Any:
+        label = super().label(pid, before, input, step)
+        return label and (label, before.at % 2)
 
-    def update(self, ghost: Any, notice: Any) -> Any:
-        is_other = notice[0][0] == "used" and self.partition[ghost[0] : ghost[0] + 1] == (1 - notice[1],)
-        return FORBID if is_other else super().update(ghost, notice[0])
+    def update(self, ghost: Any, label: Any) -> Any:
+        is_other = label[0][0] == "used" and self.case[ghost[0] : ghost[0] + 1] == (1 - label[1],)
+        return FORBID if is_other else super().update(ghost, label[0])
 
 
 @dataclass
@@ -55,11 +55,11 @@ class RandomCheck:
     mode: Any
     name = str
 
-    def parts(self, partition: Partition) -> list[Partition]:
-        return [(*partition, parity) for parity in (0, 1) if len(partition) < 2]
+    def parts(self, case: Case) -> list[Case]:
+        return [(*case, parity) for parity in (0, 1) if len(case) < 2]
 
-    def check(self, partition: Partition, **options: Any) -> Result:
-        return check(replace(self.system, scenario=ParityBudget(partition)), self.properties, mode=self.mode, **options)
+    def check(self, case: Case, **options: Any) -> Result:
+        return check(replace(self.system, constraint=ParityBudget(case)), self.properties, mode=self.mode, **options)
 
 
 @dataclass
@@ -68,93 +68,91 @@ class FaultyTasks(Tasks):
 
     fault: Callable[[Any], str | None] = lambda _: None
     width: int = 2
-    explored: list[Partition] = field(default_factory=list)
+    explored: list[Case] = field(default_factory=list)
 
     def completed(self, function: Any, items: Any, width: int) -> Any:
         for task in items:
             limit = self.fault(task)
             result = function(task)
-            self.explored.append(task.partition)
+            self.explored.append(task.case)
             stopped = replace(
                 result, verdict="inconclusive", complete=False, limit=limit, counterexample=None, states=9
             )
             yield task, None if limit == "lost" else stopped if limit else result
 
 
-def too_large(*partitions: Partition) -> FaultyTasks:
-    return FaultyTasks(lambda task: "max_memory" if task.partition in partitions else None)
+def too_large(*failing: Case) -> FaultyTasks:
+    return FaultyTasks(lambda task: "max_memory" if task.case in failing else None)
 
 
 @settings(max_examples=cases(300))
-@given(tables.systems(), tables.properties(), st.sampled_from(["exact", "covering"]))
+@given(tables.systems(), tables.properties(), st.sampled_from(["bfs", "subsumption"]))
 def test_random_systems(system: System, properties: list[Property], mode: str) -> None:
-    problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "exact" else 3]), properties, mode)
+    problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "bfs" else 3]), properties, mode)
     system.processes[0].processes = len(problem.system.processes)
     whole = problem.check(())
-    assert summary(PartitionedCheck(problem, Tasks(), Limits()).run(4)) == summary(whole)
-    compared = 1 if mode == "covering" and whole.counterexample else None  # it does not promise the shortest
-    assert summary(PartitionedCheck(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
+    assert summary(CaseSplit(problem, Tasks(), Limits()).run(4)) == summary(whole)
+    compared = 1 if mode == "subsumption" and whole.counterexample else None  # it does not promise the shortest
+    assert summary(CaseSplit(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
 
 
-def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "covering") -> RaftCheck:
+def check_of(bounds: Bounds, variant: str | None = None, mode: Any = "subsumption") -> RaftCheck:
     return RaftCheck(bounds, variant, tuple(p.name for p in raft_properties(bounds)), mode, True, code_of(variant))
 
 
 BOUNDS = {
     "crashes": Bounds(servers=2, entries=1, crashes=1),
     "forwarding": Bounds(servers=2, entries=2, forwarding=True),
-    "torn": Bounds(servers=2, entries=0, crashes=2, torn_steps=True),
+    "torn": Bounds(servers=2, entries=0, crashes=2, crash_points=True),
     "changes": Bounds(servers=1, entries=0, crashes=1, changes=2, spares=1),
     "three": Bounds(servers=3, entries=1),
 }
 
 
 @pytest.mark.parametrize("bounds", thorough_except(BOUNDS.values(), BOUNDS["crashes"]), ids=BOUNDS)
-def test_the_partitions_of_raft_have_exactly_its_combinations(bounds: Bounds) -> None:
-    def combinations(partition: Partition) -> set[Any]:
-        search = CoveringSearch(problem.system(partition), [], SearchOptions(symmetry=False))
+def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
+    def vectors(case: Case) -> set[Any]:
+        search = SubsumptionSearch(problem.system(case), [], SearchOptions(symmetry=False))
         search.run()
         return set(search.configurations())
 
     problem = check_of(bounds)
     tasks = FaultyTasks()
-    assert summary(PartitionedCheck(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
-    whole = combinations(())
-    parts = list(map(combinations, tasks.explored))
+    assert summary(CaseSplit(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
+    whole = vectors(())
+    parts = list(map(vectors, tasks.explored))
     assert set().union(*parts) == whole
     assert max(map(len, parts)) < len(whole)
 
 
-@pytest.mark.parametrize("mode", ["exact", "covering"])
+@pytest.mark.parametrize("mode", ["bfs", "subsumption"])
 @pytest.mark.parametrize(
     "name", ["never-persist-vote", thorough("vote-for-whoever-asks-first"), thorough("forget-log")]
 )
 def test_a_counterexample_of_raft_is_as_short(name: str, mode: str) -> None:
     bounds = replace(MUTANTS[name].bounds, crashes=1)
     problem = replace(check_of(bounds, name, mode), properties=(MUTANTS[name].violates,))
-    assert summary(PartitionedCheck(problem, too_large(()), MEMORY).run()) == summary(problem.check(()))
+    assert summary(CaseSplit(problem, too_large(()), MEMORY).run()) == summary(problem.check(()))
 
 
 SMALL = check_of(Bounds(servers=1, entries=1, crashes=1))
 
 
 @pytest.mark.parametrize("limit", ["max_states=1", "max_memory", "lost"])
-def test_one_unfinished_partition_is_no_holds(limit: str) -> None:
-    result = PartitionedCheck(SMALL, FaultyTasks(lambda task: limit if task.partition == (2, 1) else None), MEMORY).run(
-        6
-    )
+def test_one_unfinished_case_is_no_holds(limit: str) -> None:
+    result = CaseSplit(SMALL, FaultyTasks(lambda task: limit if task.case == (2, 1) else None), MEMORY).run(6)
     assert (result.verdict, result.complete, result.properties[0].verdict) == ("inconclusive", False, "inconclusive")
 
 
-def test_a_partition_that_cannot_be_divided_gets_all_memory() -> None:
+def test_a_case_that_cannot_be_divided_gets_all_memory() -> None:
     tasks = FaultyTasks(lambda task: None if task.limits == MEMORY else "max_memory")
-    assert PartitionedCheck(SMALL, tasks, MEMORY).run(2).complete
+    assert CaseSplit(SMALL, tasks, MEMORY).run(2).complete
 
 
 def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def explored_again(problem: RaftCheck = SMALL) -> int:
         tasks = FaultyTasks()
-        assert summary(PartitionedCheck(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.check(()))
+        assert summary(CaseSplit(problem, tasks, MEMORY, tmp_path).run(6)) == summary(SMALL.check(()))
         return len(tasks.explored)
 
     def full(*_: Any) -> None:
@@ -162,13 +160,13 @@ def test_a_checkpoint_survives_ctrl_c_a_full_disk_and_damage(tmp_path: Path, mon
 
     def fault(task: Any) -> None:
         monkeypatch.undo()
-        if task.partition == (1, 0):
+        if task.case == (1, 0):
             monkeypatch.setattr("os.fsync", full)
-        if task.partition == (1, 2):
+        if task.case == (1, 2):
             raise KeyboardInterrupt
 
     notes: list[str] = []
-    result = PartitionedCheck(SMALL, FaultyTasks(fault), MEMORY, tmp_path, notes.append).run(6)
+    result = CaseSplit(SMALL, FaultyTasks(fault), MEMORY, tmp_path, notes.append).run(6)
     assert (result.verdict, result.limit, "No space left" in notes[0]) == ("inconclusive", "interrupted", True)
     assert [explored_again(), explored_again()] == [4, 0]
     cut, copied, other, *_ = tmp_path.iterdir()

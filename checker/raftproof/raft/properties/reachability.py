@@ -1,4 +1,4 @@
-"""Witnesses: situations that a check must reach, as a guard against a vacuous result.
+"""Reachability properties: situations that a check must reach, as a guard against a vacuous result.
 
 Every invariant holds in a model in which no leader is ever elected. So a check also fails if it never reaches a
 situation that its bounds should allow.
@@ -22,24 +22,24 @@ from raftproof.raft.properties.views import (
 )
 
 
-class Witness(NamedTuple):
+class ReachabilityProperty(NamedTuple):
     """A situation that the exploration must reach, and the bounds within which it is possible."""
 
     property: Property
     possible: Callable[[Bounds], bool]
 
 
-def witness(
+def reachable(
     name: str,
     possible: Callable[[Bounds], bool],
     predicate: Predicate,
     over: Scope = "step",
     view: View | None = None,
     ghost_view: View | None = None,
-) -> Witness:
-    """Return a witness. A predicate over steps takes the node before, the input and the step."""
+) -> ReachabilityProperty:
+    """Return a reachability property. A predicate over steps takes the node before, the input and the step."""
     checked = sometimes(name, predicate, over, view=view, ghost_view=ghost_view, symmetric=(over == "step"))
-    return Witness(checked, possible)
+    return ReachabilityProperty(checked, possible)
 
 
 def may_install_snapshots(bounds: Bounds) -> bool:
@@ -106,10 +106,12 @@ def appends_before_snapshot(before: Node, input: Any, _: Any) -> bool:
     )
 
 
-WITNESSES = (
-    witness("A leader is elected", lambda _: True, is_leader, "process"),
-    witness("An entry is committed everywhere", lambda _: True, lambda logs, _: all(logs), "cluster", applied, nothing),
-    witness(
+REACHABILITY = (
+    reachable("A leader is elected", lambda _: True, is_leader, "process"),
+    reachable(
+        "An entry is committed everywhere", lambda _: True, lambda logs, _: all(logs), "cluster", applied, nothing
+    ),
+    reachable(
         "A client entry is committed everywhere",
         lambda bounds: bounds.entries >= 1,
         lambda logs, _: all(any(entry.command is not None for entry in log) for log in logs),
@@ -117,7 +119,7 @@ WITNESSES = (
         applied,
         nothing,
     ),
-    witness(
+    reachable(
         "Leaders of two terms",
         lambda bounds: bounds.terms >= 2 and (bounds.servers > 1 or bounds.crashes > 0),
         lambda _, elected: len({term for term, _ in elected}) >= 2,
@@ -125,15 +127,15 @@ WITNESSES = (
         nothing,
         attrgetter("elected"),
     ),
-    witness(
+    reachable(
         "A conflicting suffix is truncated",
         lambda bounds: bounds.terms >= 2 and bounds.servers >= 3,
         lambda before, _, step: log_of(step.state)[: len(log_of(before))] != log_of(before),
     ),
-    witness(
+    reachable(
         "A vote is refused for a stale log", lambda bounds: bounds.terms >= 2 and bounds.servers >= 2, refuses_stale_log
     ),
-    witness(
+    reachable(
         "Several entries arrive in one message",
         may_batch,
         lambda before, input, step: (
@@ -141,12 +143,12 @@ WITNESSES = (
             and step.state.server.log.last_index >= before.server.log.last_index + 2
         ),
     ),
-    witness(
+    reachable(
         "A server restarts after a vote",
         lambda bounds: bounds.crashes >= 1,
         lambda before, input, _: isinstance(input, Crash) and before.server.voted_for is not None,
     ),
-    witness(
+    reachable(
         "A linearizable read is answered",  # after a write was acknowledged
         lambda bounds: bounds.reads >= 1,
         lambda _, reads: any(read.answered_from is not None and read.committed_before > 0 for read in reads),
@@ -154,7 +156,7 @@ WITNESSES = (
         nothing,
         attrgetter("reads"),
     ),
-    witness(
+    reachable(
         "A forwarded write is appended",
         lambda bounds: bounds.forwarding and bounds.entries >= 1 and bounds.servers >= 2,
         lambda before, input, step: (
@@ -162,7 +164,7 @@ WITNESSES = (
             and step.state.server.log.last_index > before.server.log.last_index
         ),
     ),
-    witness(
+    reachable(
         "A follower answers a linearizable read",
         lambda bounds: bounds.forwarding and bounds.reads >= 1 and bounds.servers >= 2,
         lambda before, _, step: (
@@ -170,29 +172,29 @@ WITNESSES = (
             and any(isinstance(output, core.ReadReady) for output in step.outputs)
         ),
     ),
-    witness(
+    reachable(
         "A leader sends heartbeats",
         lambda bounds: bounds.heartbeats >= 1,
         lambda _, input, step: isinstance(input, core.HeartbeatTimeout) and is_leader(step.state),
     ),
-    witness("A snapshot is installed", may_install_snapshots, installs_snapshot),
-    witness(
+    reachable("A snapshot is installed", may_install_snapshots, installs_snapshot),
+    reachable(
         "A suffix survives an installed snapshot",
         may_keep_suffix,
         lambda before, input, step: installs_snapshot(before, input, step) and step.state.server.log.entries != (),
     ),
-    witness(
+    reachable(
         "AppendEntries reaches back behind a snapshot",
         # This takes repeated messages, or several messages in flight at the same time.
         lambda bounds: bounds.compactions >= 1 and bounds.servers >= 2 and bounds.network is Network.DUPLICATING,
         appends_before_snapshot,
     ),
-    witness(
+    reachable(
         "An election is started for the leader",
         lambda bounds: bounds.transfers >= 1 and bounds.servers >= 2 and bounds.terms >= 2,
         lambda _, input, step: is_delivery(input, core.TimeoutNow) and step.state.server.role is not core.Role.FOLLOWER,
     ),
-    witness(
+    reachable(
         "A leader steps down",
         lambda bounds: bounds.quorum_timeouts >= 1,
         lambda before, input, step: (
@@ -202,14 +204,14 @@ WITNESSES = (
 )
 
 
-def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
-    """Return the witnesses of membership changes in a cluster that begins with the servers 0 to `servers` - 1."""
+def reachability_of_changes(servers: int) -> tuple[ReachabilityProperty, ...]:
+    """Return reachability properties of membership changes; the initial members are 0 to `servers` - 1."""
 
     def joined(configuration: core.Configuration) -> bool:
         return max(configuration.voters) >= servers
 
     return (
-        witness(
+        reachable(
             "A server joins, and its vote decides an election",
             lambda bounds: (
                 bounds.changes >= (2 if bounds.promotions_only else 1) and bounds.spares >= 1 and bounds.terms >= 2
@@ -221,7 +223,7 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
                 and not is_leader(before)
             ),
         ),
-        witness(
+        reachable(
             "A leader removes itself",
             lambda bounds: bounds.changes >= 1 and bounds.servers >= 2 and not bounds.promotions_only,
             lambda before, _, step: (
@@ -232,20 +234,20 @@ def witnesses_of_changes(servers: int) -> tuple[Witness, ...]:
                 )
             ),
         ),
-        witness(
+        reachable(
             "A learner leads, commits and steps down",
             # A term each for the promotion, for a leader that lacks it, for the refused candidate, and for the learner.
             lambda bounds: bounds.promotions_only and bounds.changes >= 2 and bounds.servers >= 3 and bounds.terms >= 4,
             learner_steps_down,
         ),
-        witness(
+        reachable(
             "Joint consensus ends",
             lambda bounds: bounds.joint and bounds.all_servers >= 2,
             lambda before, input, step: (
                 isinstance(input, core.HeartbeatTimeout) and len(log_of(step.state)) > len(log_of(before))
             ),
         ),
-        witness(
+        reachable(
             "A server is replaced",
             lambda bounds: (
                 bounds.changes >= 2 and bounds.spares >= 1 and bounds.servers >= 2 and not bounds.promotions_only
