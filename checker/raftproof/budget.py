@@ -60,7 +60,7 @@ def used_memory() -> int:
 
 
 @dataclass(frozen=True)
-class Progress:
+class SearchProgress:
     """A report on a running search. In subsumption mode, the figures restart with each `round`."""
 
     states: int
@@ -77,7 +77,7 @@ class Progress:
 
 
 @dataclass(frozen=True)
-class Limits:
+class SearchLimits:
     """Limits of an exploration; None is no limit. Raises UsageError for an invalid one."""
 
     max_states: int | None = None
@@ -142,7 +142,7 @@ class Budget:
     between `pause` and `resume`.
     """
 
-    def __init__(self, limits: Limits, progress: Callable[[Progress], None] | None) -> None:
+    def __init__(self, limits: SearchLimits, progress: Callable[[SearchProgress], None] | None) -> None:
         self._limits = limits
         self._progress = progress
         self._start = time.monotonic()
@@ -172,7 +172,7 @@ class Budget:
     def _counted_seconds(self) -> float:
         return (self._paused_at or SEARCH_CLOCK.now()) - self._counted_from
 
-    def remaining_limits(self) -> Limits:
+    def remaining_limits(self) -> SearchLimits:
         """Return the limits with the time that is left."""
         most = self._limits.max_seconds
         return replace(self._limits, max_seconds=most and max(0, most - self._counted_seconds()))
@@ -180,7 +180,9 @@ class Budget:
     def note(self, text: str) -> bool:
         """Report a slow task; return whether anybody gets reports."""
         if self._progress:
-            self._progress(Progress(states=0, transitions=0, depth=0, frontier=0, seconds=self.seconds, note=text))
+            self._progress(
+                SearchProgress(states=0, transitions=0, depth=0, frontier=0, seconds=self.seconds, note=text)
+            )
         return self._progress is not None
 
     def limit_reached(self, states: int, transitions: int, depth: int, frontier: int) -> str | None:
@@ -189,7 +191,7 @@ class Budget:
         now = time.monotonic()
         if self._progress and now - self._reported >= PROGRESS_SECONDS:
             self._reported = now
-            self._progress(Progress(states, transitions, depth, frontier, now - self._start, round=self.round))
+            self._progress(SearchProgress(states, transitions, depth, frontier, now - self._start, round=self.round))
         if limits.max_states is not None and states > limits.max_states:
             return f"max_states={limits.max_states}"
         if limits.max_seconds is not None and self._counted_seconds() >= limits.max_seconds:

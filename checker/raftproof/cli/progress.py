@@ -9,7 +9,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from raftproof.budget import Progress
+from raftproof.budget import SearchProgress
 
 PLAIN_INTERVAL_SECONDS = 10.0
 """Time between two lines if they cannot be redrawn, as in the log of a CI job."""
@@ -42,7 +42,7 @@ def status_on_stderr(title: str, may_redraw: bool = True) -> Iterator[StatusLine
         yield StatusLine(title, live)
 
 
-def exploration_progress(progress: Progress) -> str:
+def exploration_progress(progress: SearchProgress) -> str:
     if progress.note:
         return f"{progress.note} ({progress.seconds:.0f} s)"
     round_text = f"round {progress.round}: " if progress.round > 1 else ""
@@ -55,8 +55,8 @@ def exploration_progress(progress: Progress) -> str:
 
 @contextmanager
 def progress_on_stderr(
-    title: str, describe: Callable[[Progress], str] = exploration_progress, may_redraw: bool = True
-) -> Iterator[Callable[[Progress], None]]:
+    title: str, describe: Callable[[SearchProgress], str] = exploration_progress, may_redraw: bool = True
+) -> Iterator[Callable[[SearchProgress], None]]:
     """Yield the `progress` callback for a search."""
     with status_on_stderr(title, may_redraw) as status:
         yield lambda progress: status.show(describe(progress), at_once=bool(progress.note))

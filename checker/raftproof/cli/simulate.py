@@ -9,7 +9,7 @@ from typing import Annotated, Any
 import typer
 
 from raftproof import engine
-from raftproof.budget import Progress
+from raftproof.budget import SearchProgress
 from raftproof.cli import options as o
 from raftproof.cli.bounds import parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.models import model_report
@@ -120,7 +120,7 @@ def simulate_model(argument: str, only: list[str] | None, json: str | None, save
     return EXIT_CODES[result.verdict]
 
 
-def walk_progress(progress: Progress) -> str:
+def walk_progress(progress: SearchProgress) -> str:
     return (
         f"{progress.states:,} steps so far ({rate(progress.states, progress.seconds)}), "
         f"step {progress.depth:,} of this walk, {progress.frontier:,} walks to come, {progress.seconds:.0f} s"

@@ -9,7 +9,7 @@ of all searches), and `checking` (`check`, which runs one).
 - Other ways to explore: `simulation` (random walks), `case_split` (in several processes), `graph` (as a graph).
 """
 
-from raftproof.budget import Progress
+from raftproof.budget import SearchProgress
 from raftproof.engine.checking import MODES, Mode, check
 from raftproof.engine.graph import TooManyStatesError, state_graph
 from raftproof.engine.result import (
@@ -31,9 +31,9 @@ __all__ = [
     "Faults",
     "GlobalState",
     "Mode",
-    "Progress",
     "PropertyResult",
     "Result",
+    "SearchProgress",
     "SimulatedProperty",
     "Simulation",
     "TooManyStatesError",

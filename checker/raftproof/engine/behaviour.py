@@ -7,7 +7,7 @@ a large network and only one successor at a time, so `Execution` changes its sta
 from typing import NamedTuple
 
 from raftproof.engine.result import Event, GlobalState
-from raftproof.engine.semantics import Move, Semantics, may_lose
+from raftproof.engine.semantics import LocalMove, Semantics, may_lose
 from raftproof.model import Value
 from raftproof.model.networks import NETWORKS
 
@@ -24,7 +24,7 @@ class TakenEvent(NamedTuple):
     A move with an error changed nothing: there is no state after it.
     """
 
-    move: Move
+    move: LocalMove
     before: Value
     changed: bool
 
@@ -57,7 +57,7 @@ class Execution:
         self.ghost = move.ghost
         return TakenEvent(move, before, changed)
 
-    def _move(self, event: Event, before: Value) -> Move | None:
+    def _move(self, event: Event, before: Value) -> LocalMove | None:
         """Return the move of an event, None if it is not possible. A loss is a move without a step."""
         pid, input, lost = event
         if event.envelope is None:
@@ -66,7 +66,7 @@ class Execution:
             is_possible = (self._may_lose or not lost) and event.envelope in self.network.deliverable()
         if not is_possible:
             return None
-        return Move(event, None, self.ghost) if lost else self.semantics.move(pid, before, input, self.ghost)
+        return LocalMove(event, None, self.ghost) if lost else self.semantics.move(pid, before, input, self.ghost)
 
     def without_network(self) -> GlobalState:
         """Return the state as properties see it. They never read the network, and copying it is slow."""

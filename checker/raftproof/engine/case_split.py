@@ -17,7 +17,7 @@ from typing import Any, NamedTuple, Protocol
 import msgspec
 import numpy as np
 
-from raftproof.budget import Budget, Limits
+from raftproof.budget import Budget, SearchLimits
 from raftproof.engine.checking import NO_TRANSITION, verdict_of
 from raftproof.engine.result import Counterexample, PropertyResult, Result
 from raftproof.files import MIB
@@ -56,7 +56,7 @@ class CaseTask(NamedTuple):
 
     problem: Splittable
     case: Case
-    limits: Limits
+    limits: SearchLimits
     workers: int
 
 
@@ -150,7 +150,7 @@ class CaseSplit:
         self,
         problem: Splittable,
         tasks: Tasks,
-        limits: Limits,
+        limits: SearchLimits,
         folder: Path | None = None,
         note: Callable[[str], None] = lambda _: None,
     ) -> None:

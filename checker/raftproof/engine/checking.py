@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from typing import Any, Literal, get_args
 
-from raftproof.budget import LimitError, Limits, Progress, peak_memory
+from raftproof.budget import LimitError, SearchLimits, SearchProgress, peak_memory
 from raftproof.engine.audit.determinism import verify_deterministic
 from raftproof.engine.audit.unused import Usage
 from raftproof.engine.audit.variables import Variables
@@ -23,7 +23,7 @@ from raftproof.engine.reference import ReferenceSearch
 from raftproof.engine.result import Arc, Counterexample, PropertyResult, Result, Unused
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import UsageError, unknown_name
-from raftproof.model import Kind, Network, Property, System, Value
+from raftproof.model import Network, Property, PropertyKind, System, Value
 from raftproof.verdict import Verdict
 
 Mode = Literal["abstraction", "bfs", "reference", "subsumption"]
@@ -74,7 +74,7 @@ def check(
     max_seconds: float | None = None,
     max_memory: int | None = None,
     workers: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
     bounds: dict[str, Any] | None = None,
     fingerprints: bool = False,
     trace_arcs: Callable[[list[tuple[int, Value, Value]]], frozenset[Arc]] | None = None,
@@ -122,7 +122,7 @@ def check(
     if not isinstance(symmetry, bool) or (workers is not None and workers < 1):
         raise UsageError(f"symmetry must be True or False and workers at least 1, not {symmetry!r} and {workers!r}")
     properties = _with_reachability(properties)
-    options = SearchOptions(Limits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
+    options = SearchOptions(SearchLimits(max_states, max_depth, max_seconds, max_memory), progress, symmetry, workers)
     if mode is None and not fingerprints and may_be_one_machine(system, properties):
         mode = "bfs"
         engine: Engine = DirectSearch(system, properties, options)
@@ -228,7 +228,7 @@ def _check_liveness(engine: Engine) -> None:
     """Decide liveness and deadlock, if the search has visited every state and found no violation."""
     # The search does not count a state as stuck if a duplicate can change it.
     may_deadlock = engine.stuck or engine.semantics.system.network is Network.DUPLICATING
-    kinds = (Kind.LIVENESS, Kind.NO_DEADLOCK) if may_deadlock else (Kind.LIVENESS,)
+    kinds = (PropertyKind.LIVENESS, PropertyKind.NO_DEADLOCK) if may_deadlock else (PropertyKind.LIVENESS,)
     properties = [checked for checked in engine.monitor.properties if checked.kind in kinds]
     if not properties or not engine.visited_all or engine.limit or engine.counterexample:
         return

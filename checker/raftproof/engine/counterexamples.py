@@ -11,7 +11,7 @@ from raftproof.engine.behaviour import Execution
 from raftproof.engine.monitor import ARGUMENTS, Monitor
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor, describe, location_of
-from raftproof.model import START, Kind, Network, Property
+from raftproof.model import START, Network, Property, PropertyKind
 from raftproof.model.properties import RAISED
 
 NEVER_TRUE = "the goal is true in no reachable state: is it misspelt?"
@@ -41,7 +41,7 @@ def first_violation(
     semantics: Semantics, properties: Sequence[Property], executed: Sequence[Successor]
 ) -> FirstViolation | None:
     """Check the `always` properties at every state and step, and whether a step raises."""
-    monitor = Monitor([checked for checked in properties if checked.kind is Kind.ALWAYS])
+    monitor = Monitor([checked for checked in properties if checked.kind is PropertyKind.ALWAYS])
     before = semantics.initial()
     broken = monitor.broken_by_start(semantics.first_steps) or monitor.broken_by_state(before, 0)
     if broken is not None:

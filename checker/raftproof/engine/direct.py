@@ -14,7 +14,7 @@ from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.reference import STATES_PER_BUDGET_CHECK
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics
-from raftproof.model import Kind, Property, Step, System, Value
+from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.properties import RAISED
 
 PID = 0
@@ -24,7 +24,7 @@ NO_MESSAGES: frozenset[Value] = frozenset()
 
 def may_be_one_machine(system: System, properties: Sequence[Property]) -> bool:
     """Return whether to try a `DirectSearch`. Only the search shows whether the process sends messages to itself."""
-    has_recoverable = any(checked.kind is Kind.RECOVERABLE for checked in properties)
+    has_recoverable = any(checked.kind is PropertyKind.RECOVERABLE for checked in properties)
     return len(system.processes) == 1 and system.constraint is None and not has_recoverable
 
 

@@ -9,14 +9,14 @@ from dataclasses import replace
 from itertools import count
 from typing import TYPE_CHECKING, Any
 
-from raftproof.budget import Limits, Progress
-from raftproof.engine.monitor import Evaluator
+from raftproof.budget import SearchLimits, SearchProgress
+from raftproof.engine.monitor import StateEvaluator
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import GlobalState
 from raftproof.engine.semantics import Semantics
 from raftproof.engine.symmetry import Symmetry
 from raftproof.errors import UsageError
-from raftproof.model import DEFER, Deferral, Kind, Process, Property, Step, System
+from raftproof.model import DEFER, Deferral, Process, Property, PropertyKind, Step, System
 from raftproof.model.properties import RAISED
 
 if TYPE_CHECKING:
@@ -41,7 +41,7 @@ def state_graph(
     *,
     symmetry: bool = True,
     max_states: int | None = 10_000,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
 ) -> "nx.MultiDiGraph[int]":
     """Return all reachable states of a system and all transitions between them.
 
@@ -92,7 +92,9 @@ def state_graph(
     import networkx as nx  # slow to import
 
     search = _explored(system, symmetry, max_states, progress)
-    invariants = [Evaluator(each) for each in properties if each.kind is Kind.ALWAYS and each.over != "step"]
+    invariants = [
+        StateEvaluator(each) for each in properties if each.kind is PropertyKind.ALWAYS and each.over != "step"
+    ]
     graph: nx.MultiDiGraph[int] = nx.MultiDiGraph(
         symmetry=search.symmetry.is_used, all_states=search.all_states, network=system.network.value
     )
@@ -103,11 +105,13 @@ def state_graph(
 
 
 def _explored(
-    system: System, symmetry: bool, max_states: int | None, progress: Callable[[Progress], None] | None
+    system: System, symmetry: bool, max_states: int | None, progress: Callable[[SearchProgress], None] | None
 ) -> "BfsSearch":
     from raftproof.engine.bfs.search import BfsSearch  # slow to import
 
-    search = BfsSearch(without_raising(system), (), SearchOptions(Limits(max_states=max_states), progress, symmetry))
+    search = BfsSearch(
+        without_raising(system), (), SearchOptions(SearchLimits(max_states=max_states), progress, symmetry)
+    )
     search.run()
     if max_states is not None and search.states > max_states:
         raise TooManyStatesError(search.states, max_states)
@@ -137,7 +141,7 @@ class NonRaisingProcess:
 
 
 def _fill(
-    graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetry, invariants: Sequence[Evaluator]
+    graph: "nx.MultiDiGraph[int]", semantics: Semantics, symmetry: Symmetry, invariants: Sequence[StateEvaluator]
 ) -> None:
     states: list[GlobalState] = []
     numbers: dict[GlobalState, int] = {}
@@ -165,6 +169,6 @@ def _fill(
                 graph.add_edge(source, number(after, node["depth"] + 1), key=next(edges), event=successor.event)
 
 
-def _violated(invariants: Sequence[Evaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
+def _violated(invariants: Sequence[StateEvaluator], symmetry: Symmetry, state: GlobalState) -> tuple[str, ...]:
     orbit = [symmetry.state(state, names) for names in symmetry.permutations]
     return tuple(each.property.name for each in invariants if not all(map(each.is_true_everywhere, orbit)))

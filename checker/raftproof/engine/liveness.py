@@ -18,10 +18,10 @@ from typing import NamedTuple, TypeVar
 
 from raftproof.budget import Budget
 from raftproof.engine.counterexamples import NEVER_TRUE, counterexample
-from raftproof.engine.monitor import Evaluator
+from raftproof.engine.monitor import StateEvaluator
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
-from raftproof.model import Deliver, Envelope, Kind, Network, Property
+from raftproof.model import Deliver, Envelope, Network, Property, PropertyKind
 from raftproof.model.properties import truth_value
 
 N = TypeVar("N", bound=Hashable)
@@ -185,7 +185,7 @@ class Behaviours:
 
     def violation(self, checked: Property) -> Counterexample | None:
         """Return a behaviour that violates a property of `no_deadlock`, `eventually` or `leads_to`."""
-        if checked.kind is Kind.NO_DEADLOCK:
+        if checked.kind is PropertyKind.NO_DEADLOCK:
             return self._deadlock(checked)
         for triggers, goals in self._obligations(checked):
             search = FairSearch(self.edges, checked.unfair, self._repeats, self._semantics.system.fair_inputs)
@@ -198,7 +198,7 @@ class Behaviours:
         return None
 
     def _deadlock(self, checked: Property) -> Counterexample | None:
-        is_done = Evaluator(checked).is_true_everywhere
+        is_done = StateEvaluator(checked).is_true_everywhere
         path = shortest_path(0, self.edges, lambda state: self._is_stuck(state) and not is_done(self._states[state]))
         if path is None:
             return None
@@ -219,12 +219,12 @@ class Behaviours:
 
     def _obligations(self, checked: Property) -> Iterator[GoalStates]:
         """Yield the obligation of `eventually`, or those of `leads_to`: one for each process or pair."""
-        goal = Evaluator(checked)
+        goal = StateEvaluator(checked)
         if checked.trigger is None:
             is_initial = [number == 0 for number in range(len(self._states))]
             yield GoalStates(is_initial, [goal.is_true_somewhere(state) for state in self._states])
             return
-        trigger = Evaluator(replace(checked, function=checked.trigger))
+        trigger = StateEvaluator(replace(checked, function=checked.trigger))
         # `values` has a row for each state; `zip` turns the rows into a column for each process or pair.
         trigger_columns = zip(*map(trigger.values, self._states), strict=True)
         goal_columns = zip(*map(goal.values, self._states), strict=True)

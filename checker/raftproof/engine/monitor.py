@@ -1,7 +1,7 @@
 """Evaluates properties, each predicate once per distinct argument.
 
-An `Evaluator` has one property. The `Monitor` of a search has all of them: an engine shows it each new state and step,
-and it answers with the name of a violated property, and records the witnesses of reachability properties.
+A `StateEvaluator` has one property. The `Monitor` of a search has all of them: an engine shows it each new state and
+step, and it answers with the name of a violated property, and records the witnesses of reachability properties.
 """
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 
 from raftproof.engine.result import GlobalState, PropertyResult
 from raftproof.errors import UsageError
-from raftproof.model import START, Kind, Property, Scope, Step, Value
+from raftproof.model import START, Property, PropertyKind, Scope, Step, Value
 from raftproof.model.properties import RAISED
 
 Arguments = tuple[Any, ...]
@@ -32,7 +32,7 @@ class StepRemark(NamedTuple):
     is_witness: bool
 
 
-class Evaluator:
+class StateEvaluator:
     """One property, evaluated at states."""
 
     def __init__(self, checked: Property) -> None:
@@ -71,17 +71,17 @@ class Monitor:
     """
 
     def __init__(self, properties: Sequence[Property]) -> None:
-        of_states = [Evaluator(checked) for checked in properties if checked.over != "step"]
-        of_steps = [Evaluator(checked) for checked in properties if checked.over == "step"]
+        of_states = [StateEvaluator(checked) for checked in properties if checked.over != "step"]
+        of_steps = [StateEvaluator(checked) for checked in properties if checked.over == "step"]
         self.properties = properties
         self.witness_depth: dict[str, int] = {}
         """The `sometimes` properties that were met, by name."""
-        self.recoverable = _of_kind(of_states, Kind.RECOVERABLE)
-        self._always = _of_kind(of_states, Kind.ALWAYS)
-        self._always_step = _of_kind(of_steps, Kind.ALWAYS)
+        self.recoverable = _of_kind(of_states, PropertyKind.RECOVERABLE)
+        self._always = _of_kind(of_states, PropertyKind.ALWAYS)
+        self._always_step = _of_kind(of_steps, PropertyKind.ALWAYS)
         # The `sometimes` properties without a witness so far. One that has a witness is not evaluated again.
-        self._missing = _of_kind(of_states, Kind.SOMETIMES)
-        self._missing_step = _of_kind(of_steps, Kind.SOMETIMES)
+        self._missing = _of_kind(of_states, PropertyKind.SOMETIMES)
+        self._missing_step = _of_kind(of_steps, PropertyKind.SOMETIMES)
         self._evaluated_states: set[tuple[Value, Value]] = set()
         self.evaluated_steps: set[tuple[int, Value, Value]] = set()
         """Each as (pid, state, input)."""
@@ -150,7 +150,7 @@ class Monitor:
         for evaluator in (*self._always, *self._missing):
             evaluator.forget(more_than)
 
-    def _record_witnesses(self, met: list[Evaluator], missing: list[Evaluator], depth: int) -> None:
+    def _record_witnesses(self, met: list[StateEvaluator], missing: list[StateEvaluator], depth: int) -> None:
         for each in met:
             self.witness_depth[each.property.name] = depth
             missing.remove(each)
@@ -162,7 +162,7 @@ class Monitor:
             for checked in self.properties
         )
         if violated == RAISED:
-            return (*results, PropertyResult(RAISED, Kind.ALWAYS, "violated"))
+            return (*results, PropertyResult(RAISED, PropertyKind.ALWAYS, "violated"))
         return results
 
     def _result(self, checked: Property, violated: str | None, complete: bool) -> PropertyResult:
@@ -173,7 +173,7 @@ class Monitor:
             return PropertyResult(checked.name, checked.kind, "holds", checked.source, depth)
         if not complete or (violated and checked.kind.needs_all_states):
             return PropertyResult(checked.name, checked.kind, "inconclusive", checked.source)
-        if checked.kind is Kind.SOMETIMES:
+        if checked.kind is PropertyKind.SOMETIMES:
             return PropertyResult(checked.name, checked.kind, "missing", checked.source)
         return PropertyResult(checked.name, checked.kind, "holds", checked.source)
 
@@ -188,5 +188,5 @@ def require_distinct_names(properties: Sequence[Property]) -> None:
         raise UsageError(f"two properties have the same name: {', '.join(sorted(names))}")
 
 
-def _of_kind(evaluators: list[Evaluator], kind: Kind) -> list[Evaluator]:
+def _of_kind(evaluators: list[StateEvaluator], kind: PropertyKind) -> list[StateEvaluator]:
     return [evaluator for evaluator in evaluators if evaluator.property.kind is kind]

@@ -7,7 +7,7 @@ from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from raftproof.budget import Budget, Limits, Progress
+from raftproof.budget import Budget, SearchLimits, SearchProgress
 from raftproof.engine.audit.determinism import Answers
 from raftproof.engine.monitor import Monitor
 from raftproof.engine.result import Counterexample
@@ -19,10 +19,10 @@ from raftproof.model import Value
 class SearchOptions:
     """How to search. An engine ignores options that do not apply to it; none of them changes a verdict."""
 
-    limits: Limits = field(default_factory=Limits)
+    limits: SearchLimits = field(default_factory=SearchLimits)
     """When to stop with the verdict "inconclusive"."""
 
-    progress: Callable[[Progress], None] | None = None
+    progress: Callable[[SearchProgress], None] | None = None
     """Called a few times a second."""
 
     symmetry: bool = True

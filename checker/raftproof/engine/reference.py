@@ -11,7 +11,7 @@ from raftproof.budget import Budget
 from raftproof.engine.audit.determinism import Answers, remembered
 from raftproof.engine.audit.growth import GrowthDetector
 from raftproof.engine.counterexamples import counterexample, trapped
-from raftproof.engine.monitor import Evaluator, Monitor
+from raftproof.engine.monitor import Monitor, StateEvaluator
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.result import Counterexample, Event, GlobalState
 from raftproof.engine.semantics import Semantics, Successor
@@ -188,7 +188,9 @@ class ReferenceSearch:
                 self.limit = f"max_states={self.limits.max_states}"
         return predecessors
 
-    def _trap(self, evaluator: Evaluator, predecessors: dict[GlobalState, list[GlobalState]]) -> GlobalState | None:
+    def _trap(
+        self, evaluator: StateEvaluator, predecessors: dict[GlobalState, list[GlobalState]]
+    ) -> GlobalState | None:
         """Return the nearest state that cannot reach the goal after the loss, if there is one."""
         can_reach = {state for state in predecessors if evaluator.is_true_somewhere(state)}
         unexplored = list(can_reach)

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any, Literal, NamedTuple
 
-from raftproof.model import Deliver, Envelope, Kind, Step, Value
+from raftproof.model import Deliver, Envelope, PropertyKind, Step, Value
 from raftproof.verdict import Verdict
 
 Arc = tuple[str, int, int]
@@ -87,7 +87,7 @@ class PropertyResult:
     """The result for one property."""
 
     name: str
-    kind: Kind
+    kind: PropertyKind
     verdict: Literal["holds", "violated", "missing", "inconclusive"]
     """A `sometimes` property holds if it has a witness, and is "missing" if a complete search has found none."""
 

@@ -36,7 +36,7 @@ class Successor(NamedTuple):
     error: Exception | None = None
 
 
-class Move(NamedTuple):
+class LocalMove(NamedTuple):
     """The result of an input for one process under a ghost. It does not depend on the other processes."""
 
     event: Event
@@ -76,7 +76,7 @@ class Semantics:
         """By (first pid, state)."""
         self.cached_steps: dict[tuple[int, Value, Value], Step | Exception | None] = {}
         """By (first pid, state, input)."""
-        self.cached_moves: dict[tuple[int, Value, Value, Value], Move | None] = {}
+        self.cached_moves: dict[tuple[int, Value, Value, Value], LocalMove | None] = {}
         """By (pid, state, input, ghost). A constraint sees the pid, so moves are not shared."""
 
         self._states = {first: KnownValues("states") for first in self.same_process}
@@ -159,7 +159,7 @@ class Semantics:
             if self._may_lose:
                 yield Successor(Event(to, input, lost=True), None, state._replace(network=remaining))
 
-    def _after(self, state: GlobalState, move: Move, network: Contents) -> Successor:
+    def _after(self, state: GlobalState, move: LocalMove, network: Contents) -> Successor:
         """Apply a move to the global state; `network` is without the delivered message."""
         event, step, ghost, envelopes, error = move
         if step is None:
@@ -174,7 +174,7 @@ class Semantics:
             network = after_send(self._network, network, envelopes)
         return Successor(event, step, GlobalState(processes, network, ghost))
 
-    def move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
+    def move(self, pid: int, before: Value, input: Value, ghost: Value) -> LocalMove | None:
         """Return the result of an input under a ghost, None if it is disabled or forbidden."""
         key = (pid, before, input, ghost)
         try:
@@ -192,7 +192,7 @@ class Semantics:
         for known in (*self._states.values(), *self._inputs.values(), *self._messages.values(), self.ghosts):
             known.clear()
 
-    def _new_move(self, pid: int, before: Value, input: Value, ghost: Value) -> Move | None:
+    def _new_move(self, pid: int, before: Value, input: Value, ghost: Value) -> LocalMove | None:
         step = self.step(pid, before, input)
         event = Event(pid, input)
         constraint = self.system.constraint
@@ -200,13 +200,13 @@ class Semantics:
             return None
         if isinstance(step, Exception):
             is_forbidden = constraint is not None and labelled(constraint).forbids(ghost, pid, before, input)
-            return None if is_forbidden else Move(event, None, error=step)
+            return None if is_forbidden else LocalMove(event, None, error=step)
         after = None
         if constraint is not None:
             after = ghost_after(constraint.observe(ghost, pid, before, input, step))
             if after is None:
                 return None
-        return Move(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
+        return LocalMove(event, step, self.ghosts.add_after(ghost, after), self.envelopes(pid, step.sends))
 
     def step(self, pid: int, before: Value, input: Value) -> Step | Exception | None:
         """Return the step of a process, None for a disabled input, or the exception it raised."""

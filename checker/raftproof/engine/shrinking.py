@@ -1,7 +1,7 @@
 """Shrinks a behaviour that violates a property, by leaving out events as long as the violation stays.
 
-`shrink` is the general algorithm, a form of delta debugging; lockstep uses it too. `Shrinker` executes its candidates
-for a model, and `shrink_behaviour` joins the two.
+`shrink` is the general algorithm, a form of delta debugging; lockstep uses it too. `SequenceShrinker` executes its
+candidates for a model, and `shrink_behaviour` joins the two.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -9,10 +9,10 @@ from contextlib import suppress
 from typing import NamedTuple, TypeVar
 
 from raftproof.engine.behaviour import MAX_CACHED, Execution, InputKinds, TakenEvent, kind_of
-from raftproof.engine.monitor import Evaluator, Monitor
+from raftproof.engine.monitor import Monitor, StateEvaluator
 from raftproof.engine.result import Event
 from raftproof.engine.semantics import Semantics
-from raftproof.model import Envelope, Kind, Property, System
+from raftproof.model import Envelope, Property, PropertyKind, System
 from raftproof.model.properties import RAISED
 
 E = TypeVar("E")
@@ -55,7 +55,7 @@ def shrink_behaviour(
 
     Ctrl-C ends the search with the shortest result so far.
     """
-    shrinker = Shrinker(semantics.system, properties, name)
+    shrinker = SequenceShrinker(semantics.system, properties, name)
     shortest = shrinker.violating([NumberedEvent(number, event) for number, event in enumerate(events)])
     if shortest is None:
         return None
@@ -85,7 +85,7 @@ class NumberedEvent(NamedTuple):
     """For a delivery or loss: who sent the message last."""
 
 
-class Shrinker:
+class SequenceShrinker:
     """Executes parts of a behaviour, to see whether they still violate one property.
 
     Leaving out an event usually affects later ones: terms change, or a message is never sent. So an event that is no
@@ -96,9 +96,9 @@ class Shrinker:
     def __init__(self, system: System, properties: Sequence[Property], name: str) -> None:
         self._semantics = Semantics(system, MAX_CACHED)
         self._name = name
-        named = [checked for checked in properties if checked.name == name and checked.kind is Kind.ALWAYS]
+        named = [checked for checked in properties if checked.name == name and checked.kind is PropertyKind.ALWAYS]
         self._step_properties = [checked for checked in named if checked.over == "step"]
-        self._invariants = [Evaluator(checked) for checked in named if checked.over != "step"]
+        self._invariants = [StateEvaluator(checked) for checked in named if checked.over != "step"]
         self._start_violates = Monitor(self._step_properties).broken_by_start(self._semantics.first_steps) is not None
 
     def violating(self, items: Sequence[NumberedEvent]) -> list[NumberedEvent] | None:

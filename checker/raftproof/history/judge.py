@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from raftproof.budget import Budget, LimitError, Limits, Progress
+from raftproof.budget import Budget, LimitError, SearchLimits, SearchProgress
 from raftproof.errors import UsageError, unknown_name
 from raftproof.history.catalogue import require_names
 from raftproof.history.details import anomaly_violation, details, limit_text, search_violation
@@ -71,7 +71,7 @@ def judge_history(
     max_configurations: int | None = MAX_CONFIGURATIONS,
     max_seconds: float | None = None,
     max_memory: int | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
 ) -> HistoryJudgement:
     """Judge whether a history is linearizable (Herlihy & Wing 1990), or has another of its model's `consistencies`.
 
@@ -112,7 +112,7 @@ def judge_history(
     """
     start = time.monotonic()
     require_names(format, model)
-    limits = Limits(max_seconds=max_seconds, max_memory=max_memory)
+    limits = SearchLimits(max_seconds=max_seconds, max_memory=max_memory)
     if max_configurations is not None and max_configurations < 1:
         raise UsageError(f"max_configurations must be at least 1, not {max_configurations}")
     loaded = load(source, format, model, initial, independent)

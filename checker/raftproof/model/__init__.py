@@ -3,8 +3,8 @@
 from raftproof.model.actions import shared_variables
 from raftproof.model.process import DEFER, START, Deferral, Deliver, Process, Send, Step, Value
 from raftproof.model.properties import (
-    Kind,
     Property,
+    PropertyKind,
     Scope,
     always,
     always_step,
@@ -32,12 +32,12 @@ __all__ = [
     "Deferral",
     "Deliver",
     "Envelope",
-    "Kind",
     "LabelledConstraint",
     "Network",
     "Process",
     "Prohibition",
     "Property",
+    "PropertyKind",
     "Scope",
     "Send",
     "Step",

@@ -10,7 +10,7 @@ from raftproof.model.system import System
 Action = Callable[[Any], Value | None]
 
 
-class Actions:
+class ActionProcess:
     """The actions as attributes, where the audit of variables finds their globals and closures."""
 
 
@@ -20,7 +20,7 @@ class SharedVariables:
     def __init__(self, initial: Value, actions: Mapping[str, Action]) -> None:
         self.start = initial
         self.names = tuple(actions)
-        self.actions = Actions()
+        self.actions = ActionProcess()
         vars(self.actions).update(actions)
 
     def initial(self, pid: int) -> Value:

@@ -17,7 +17,7 @@ from raftproof.errors import ModelError
 from raftproof.model.process import Step
 
 
-class Call(NamedTuple):
+class SourceCall(NamedTuple):
     """A call in a function. `callee` is None if the source does not name the function."""
 
     callee: object
@@ -27,7 +27,7 @@ class Call(NamedTuple):
 
 def refuse_discarded_steps(process: object) -> None:
     """Raise ModelError if a statement of the process, or of a function that it calls, only creates a step."""
-    calls: dict[FunctionType, list[Call]] = {}
+    calls: dict[FunctionType, list[SourceCall]] = {}
     pending: list[object] = [method for _, method in inspect.getmembers_static(type(process), inspect.isfunction)]
     while pending:
         function = pending.pop()
@@ -44,7 +44,7 @@ def refuse_discarded_steps(process: object) -> None:
                 )
 
 
-def step_makers(calls: dict[FunctionType, list[Call]]) -> list[object]:
+def step_makers(calls: dict[FunctionType, list[SourceCall]]) -> list[object]:
     """Return Step, and the functions that use the result of one of these."""
     makers: list[object] = [Step]
     for maker in makers:  # grows meanwhile
@@ -56,7 +56,7 @@ def step_makers(calls: dict[FunctionType, list[Call]]) -> list[object]:
     return makers
 
 
-def calls_of(function: FunctionType, process: object) -> Iterator[Call]:
+def calls_of(function: FunctionType, process: object) -> Iterator[SourceCall]:
     code = function.__code__
     names = dict(function.__globals__)
     for name, cell in zip(code.co_freevars, function.__closure__ or (), strict=True):
@@ -72,7 +72,9 @@ def calls_of(function: FunctionType, process: object) -> Iterator[Call]:
         for attribute in path[1:]:
             look_up = getattr if inspect.ismodule(callee) else inspect.getattr_static  # run no property
             callee = look_up(callee, attribute, None)
-        yield Call(callee.__func__ if isinstance(callee, staticmethod | classmethod) else callee, line, is_discarded)
+        yield SourceCall(
+            callee.__func__ if isinstance(callee, staticmethod | classmethod) else callee, line, is_discarded
+        )
 
 
 @lru_cache(maxsize=4096)

@@ -19,7 +19,7 @@ View = Callable[[Any], Any]
 Explanation = Callable[..., str | None]
 
 
-class Kind(enum.Enum):
+class PropertyKind(enum.Enum):
     """How a property quantifies over the reachable states."""
 
     ALWAYS = "always"
@@ -31,7 +31,7 @@ class Kind(enum.Enum):
     @property
     def needs_all_states(self) -> bool:
         """Whether only a search of all states and transitions can decide it."""
-        return self not in (Kind.ALWAYS, Kind.SOMETIMES)
+        return self not in (PropertyKind.ALWAYS, PropertyKind.SOMETIMES)
 
 
 RAISED = "No Exception"
@@ -43,7 +43,7 @@ class Property:
     """A named predicate, and where it must be true. Use the functions of this module to create one."""
 
     name: str
-    kind: Kind
+    kind: PropertyKind
     over: Scope
     """The arguments of the predicate.
 
@@ -98,7 +98,7 @@ class Property:
     @property
     def goal_scope(self) -> str | None:
         """Who must reach the goal, if one process or pair is enough; users may expect all."""
-        is_goal = self.kind is Kind.RECOVERABLE or (self.kind is Kind.LIVENESS and self.trigger is None)
+        is_goal = self.kind is PropertyKind.RECOVERABLE or (self.kind is PropertyKind.LIVENESS and self.trigger is None)
         return f"some {self.over}" if is_goal and self.over != "cluster" else None
 
     def predicate(self, *arguments: Any) -> bool:
@@ -186,7 +186,7 @@ def always(
         >>> exclusive.predicate("holding", "waiting")
         True
     """
-    return Property(name, Kind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
+    return Property(name, PropertyKind.ALWAYS, over, predicate, source, view, ghost_view, explain=explain)
 
 
 def always_step(
@@ -220,7 +220,7 @@ def always_step(
         >>> monotonic.predicate(2, "reset", Step(0))
         False
     """
-    return Property(name, Kind.ALWAYS, "step", predicate, source, symmetric=symmetric, explain=explain)
+    return Property(name, PropertyKind.ALWAYS, "step", predicate, source, symmetric=symmetric, explain=explain)
 
 
 def sometimes(
@@ -256,7 +256,7 @@ def sometimes(
         >>> sometimes("The lock is taken", lambda state: state == "holding").predicate("holding")
         True
     """
-    return Property(name, Kind.SOMETIMES, over, predicate, source, view, ghost_view, symmetric)
+    return Property(name, PropertyKind.SOMETIMES, over, predicate, source, view, ghost_view, symmetric)
 
 
 def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: str = "") -> Property:
@@ -283,7 +283,7 @@ def recoverable(name: str, goal: Predicate, over: Scope = "process", *, source: 
         >>> recoverable("Can Finish", lambda state: state == "done").goal_scope
         'some process'
     """
-    return Property(name, Kind.RECOVERABLE, over, goal, source)
+    return Property(name, PropertyKind.RECOVERABLE, over, goal, source)
 
 
 def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over: Scope = "process") -> Property:
@@ -307,7 +307,7 @@ def no_deadlock(name: str = "No Deadlock", unless: Predicate | None = None, over
         >>> no_deadlock(unless=lambda state: state == "done").name
         'No Deadlock'
     """
-    return Property(name, Kind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
+    return Property(name, PropertyKind.NO_DEADLOCK, over if unless else "cluster", unless or (lambda *_: False))
 
 
 def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: Predicate | None = None) -> Property:
@@ -336,7 +336,7 @@ def eventually(name: str, goal: Predicate, over: Scope = "process", *, unfair: P
         >>> eventually("Finishes", lambda state: state == "done", unfair=lambda input: input == "crash").goal_scope
         'some process'
     """
-    return Property(name, Kind.LIVENESS, over, goal, unfair=unfair)
+    return Property(name, PropertyKind.LIVENESS, over, goal, unfair=unfair)
 
 
 def leads_to(
@@ -362,4 +362,4 @@ def leads_to(
         "The trigger of 'Served' occurs"
     """
     reachability = sometimes(f"The trigger of {name!r} occurs", trigger, over)
-    return Property(name, Kind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, reachability=reachability)
+    return Property(name, PropertyKind.LIVENESS, over, goal, trigger=trigger, unfair=unfair, reachability=reachability)

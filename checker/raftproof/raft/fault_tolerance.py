@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Literal, NamedTuple
 
 from raftimpl.core.raft import Raft
 from raftimpl.core.types import Entries
-from raftproof.budget import Budget, Limits, Progress
+from raftproof.budget import Budget, SearchLimits, SearchProgress
 from raftproof.engine import Counterexample
 from raftproof.engine.checking import without_garbage_collection
 from raftproof.engine.protocol import SearchOptions
@@ -129,7 +129,7 @@ def explore_failures(
     max_servers: int,
     variant: type[Raft] = Raft,
     max_seconds: float | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
     runs: Mapping[int, Bounds] = RUNS,
     pre_vote: bool = False,
 ) -> FailureTable:
@@ -156,12 +156,12 @@ class RowBuilder:
     """Computes rows while there is time. All methods raise UnfinishedError when time is up."""
 
     def __init__(
-        self, variant: type[Raft], max_seconds: float | None, progress: Callable[[Progress], None] | None
+        self, variant: type[Raft], max_seconds: float | None, progress: Callable[[SearchProgress], None] | None
     ) -> None:
         self._variant = variant
         self._max_seconds = max_seconds
         self._progress = progress
-        self.budget = Budget(Limits(max_seconds=max_seconds), None)
+        self.budget = Budget(SearchLimits(max_seconds=max_seconds), None)
         self.rows: list[FailureRow] = []
 
     def add_row(self, bounds: Bounds) -> None:
@@ -182,7 +182,7 @@ class RowBuilder:
 
         system = raft_system(bounds, self._variant, NonRaisingServer)
         left = None if self._max_seconds is None else max(0.0, self._max_seconds - self.budget.seconds)
-        run = SubsumptionSearch(system, (), SearchOptions(Limits(max_seconds=left), self._progress))
+        run = SubsumptionSearch(system, (), SearchOptions(SearchLimits(max_seconds=left), self._progress))
         run.run()
         if run.counterexample is not None:
             raise UnfinishedError(f"a server raised {run.counterexample.error}")
@@ -218,7 +218,7 @@ class RowBuilder:
 
     def _note(self, text: str) -> None:
         if self._progress:
-            self._progress(Progress(0, 0, 0, 0, self.budget.seconds, text))
+            self._progress(SearchProgress(0, 0, 0, 0, self.budget.seconds, text))
 
     def _tick(self) -> None:
         limit = self.budget.limit_reached(0, 0, 0, 0)

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from raftproof.engine import Mode
 from raftproof.errors import unknown_name
-from raftproof.model import Kind, Network, Property
+from raftproof.model import Network, Property, PropertyKind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.suite import SUITE, Exploration
 
@@ -36,7 +36,7 @@ def select_properties(properties: Iterable[Property], names: Sequence[str] | Non
     known = {each.name: each for each in properties}
     if not names:
         return list(known.values())
-    must_reach = [name for name, each in known.items() if each.kind is Kind.SOMETIMES]
+    must_reach = [name for name, each in known.items() if each.kind is PropertyKind.SOMETIMES]
     advice = "within these bounds, expected one of " + ", ".join(name for name in known if name not in must_reach)
     wanted = [property_name(name, known, advice) for name in names]
     return [each for name, each in known.items() if name in wanted or name in must_reach]

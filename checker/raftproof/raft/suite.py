@@ -11,10 +11,10 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import asdict, replace
 from typing import Any, NamedTuple, Protocol
 
-from raftproof.budget import Budget, Limits, default_memory
+from raftproof.budget import Budget, SearchLimits, default_memory
 from raftproof.engine import Mode, Result
 from raftproof.engine.case_split import MIN_CASE_BYTES, Case, lacks_time
-from raftproof.model import Kind
+from raftproof.model import PropertyKind
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.case_split import RaftCheck
 from raftproof.raft.coverage import DIFFERS
@@ -36,7 +36,7 @@ class Exploration(NamedTuple):
     @property
     def properties(self) -> tuple[str, ...]:
         """The names of the properties that must always hold."""
-        return (*(each.name for each in raft_properties(self.bounds) if each.kind is Kind.ALWAYS), *self.also)
+        return (*(each.name for each in raft_properties(self.bounds) if each.kind is PropertyKind.ALWAYS), *self.also)
 
 
 MAX_STATES = 2_000_000
@@ -232,7 +232,7 @@ class SuiteTask(NamedTuple):
 
     position: int
     problem: Checkable
-    limits: Limits
+    limits: SearchLimits
 
 
 def run_task(task: SuiteTask) -> Result:
@@ -251,7 +251,7 @@ def run_suite(
     only: Collection[str] = (),
     mode: Mode = "abstraction",
     symmetry: bool = True,
-    limits: Limits | None = None,
+    limits: SearchLimits | None = None,
 ) -> Iterator[tuple[Exploration, Result | None]]:
     """Explore our own Raft, or other rules: see `run_explorations`.
 
@@ -271,14 +271,17 @@ def run_suite(
 
 
 def run_explorations(
-    suite: Sequence[Exploration], tasks: Tasks, problem_of: Callable[[Exploration], Checkable], limits: Limits | None
+    suite: Sequence[Exploration],
+    tasks: Tasks,
+    problem_of: Callable[[Exploration], Checkable],
+    limits: SearchLimits | None,
 ) -> Iterator[tuple[Exploration, Result | None]]:
     """Yield each exploration as it ends, with its result; None if its worker died.
 
     After a violation, only earlier explorations are awaited. So the first violated one does not depend on timing.
     The limits of time and memory are for the whole suite.
     """
-    limits = limits or Limits()
+    limits = limits or SearchLimits()
     width = min(tasks.width, len(suite))
     memory = limits.max_memory or default_memory()
     if tasks.shares_memory and memory:

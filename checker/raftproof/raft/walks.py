@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from functools import partial
 from itertools import accumulate
 
-from raftproof.budget import Budget, Limits, Progress
+from raftproof.budget import Budget, SearchLimits, SearchProgress
 from raftproof.engine import Simulation, simulate
 from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
 from raftproof.model import Property
@@ -42,7 +42,7 @@ class RaftWalks:
         self,
         seed: int,
         walks: int,
-        progress: Callable[[Progress], None] | None = None,
+        progress: Callable[[SearchProgress], None] | None = None,
         recorder: Recorder | None = None,
     ) -> Simulation:
         return simulate(
@@ -59,9 +59,11 @@ class RaftWalks:
             record=recorder,
         )
 
-    def run_on_workers(self, seed: int, walks: int, tasks: Tasks, progress: Callable[[Progress], None]) -> Simulation:
+    def run_on_workers(
+        self, seed: int, walks: int, tasks: Tasks, progress: Callable[[SearchProgress], None]
+    ) -> Simulation:
         """Run each walk as a task. The walks are joined in their order, so the result is that of `run`."""
-        budget = Budget(Limits(max_seconds=self.max_seconds), progress)
+        budget = Budget(SearchLimits(max_seconds=self.max_seconds), progress)
         seeds = (seed_of_walk(seed, number) for number in range(walks))
         for so_far in accumulate(tasks.map(partial(self.run, walks=1), seeds), joined):
             limit = budget.limit_reached(so_far.steps, so_far.changes, 0, walks - so_far.walks)

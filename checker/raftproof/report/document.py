@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from raftproof.engine import Counterexample, PropertyResult, Result, SimulatedProperty, Simulation
-from raftproof.model import Kind
+from raftproof.model import PropertyKind
 from raftproof.report.description import narration_of
 from raftproof.report.labels import Labels, fields_of
 from raftproof.report.narration.records import Narration
@@ -90,7 +90,7 @@ def property_document(checked: PropertyResult | SimulatedProperty) -> dict[str, 
     if isinstance(checked, PropertyResult):
         scope = {"goal_scope": checked.goal_scope} if checked.goal_scope else {}
         return {**fields, "witness_depth": checked.witness_depth, **scope}
-    return {**fields, "walks": checked.walks if checked.kind is Kind.SOMETIMES else None}
+    return {**fields, "walks": checked.walks if checked.kind is PropertyKind.SOMETIMES else None}
 
 
 def counterexample_document(found: Counterexample, narration: Narration) -> dict[str, Any]:

@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TypeVar
 
 from raftproof.engine import PropertyResult, Result, SimulatedProperty, Simulation, Unused
-from raftproof.model import Kind
+from raftproof.model import PropertyKind
 from raftproof.report.wrapping import wrapped, wrapped_list
 from raftproof.wording import counted
 
@@ -74,7 +74,10 @@ def _exploration_lines(result: Result, bounds: str, rows: Sequence[str]) -> Iter
     yield from row("took", f"{result.seconds:.1f} s, {_memory_text(result)}")
     recoverable = "recoverable, even if all messages are lost" if result.loses_messages else "recoverable"
     liveness = LIVENESS_OF_ACTIONS if result.fair_inputs else LIVENESS
-    titles = {kind: kind.value for kind in Kind} | {Kind.RECOVERABLE: recoverable, Kind.LIVENESS: liveness}
+    titles = {kind: kind.value for kind in PropertyKind} | {
+        PropertyKind.RECOVERABLE: recoverable,
+        PropertyKind.LIVENESS: liveness,
+    }
     yield from _property_lines(result.properties, titles, _status_text)
 
 
@@ -107,7 +110,7 @@ def _unused_text(unused: Sequence[Unused]) -> str:
 
 
 def _property_lines(
-    properties: Sequence[Checked], titles: Mapping[Kind, str], status_text: Callable[[Checked], str]
+    properties: Sequence[Checked], titles: Mapping[PropertyKind, str], status_text: Callable[[Checked], str]
 ) -> Iterator[str]:
     for kind, title in titles.items():
         of_kind = [checked for checked in properties if checked.kind is kind]
@@ -144,6 +147,6 @@ def _simulation_lines(found: Simulation, bounds: str) -> Iterator[str]:
     statuses = {"not violated": "", "violated": ": violated", "never met": ": never met"}
     yield from _property_lines(
         found.properties,
-        {Kind.ALWAYS: "always", Kind.SOMETIMES: "sometimes"},
+        {PropertyKind.ALWAYS: "always", PropertyKind.SOMETIMES: "sometimes"},
         lambda checked: statuses.get(checked.verdict, f": in {checked.walks:,} of {walks}"),
     )

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import FORBID, Property, Result, Step, System, check
-from raftproof.budget import Limits
+from raftproof.budget import SearchLimits
 from raftproof.engine.case_split import Case, CaseSplit
 from raftproof.engine.protocol import SearchOptions
 from raftproof.engine.subsumption.search import SubsumptionSearch
@@ -23,7 +23,7 @@ from tests.conftest import cases
 from tests.support.marks import thorough, thorough_except
 from tests.support.models import tables
 
-MEMORY = Limits(max_memory=1 << 40)
+MEMORY = SearchLimits(max_memory=1 << 40)
 
 
 def summary(result: Result) -> tuple[Any, ...]:
@@ -91,7 +91,7 @@ def test_random_systems(system: System, properties: list[Property], mode: str) -
     problem = RandomCheck(replace(system, processes=system.processes[: 2 if mode == "bfs" else 3]), properties, mode)
     system.processes[0].processes = len(problem.system.processes)
     whole = problem.check(())
-    assert summary(CaseSplit(problem, Tasks(), Limits()).run(4)) == summary(whole)
+    assert summary(CaseSplit(problem, Tasks(), SearchLimits()).run(4)) == summary(whole)
     compared = 1 if mode == "subsumption" and whole.counterexample else None  # it does not promise the shortest
     assert summary(CaseSplit(problem, too_large((), (1,)), MEMORY).run())[:compared] == summary(whole)[:compared]
 
@@ -118,7 +118,7 @@ def test_the_cases_of_raft_have_exactly_its_vectors(bounds: Bounds) -> None:
 
     problem = check_of(bounds)
     tasks = FaultyTasks()
-    assert summary(CaseSplit(problem, tasks, Limits()).run(100)) == summary(problem.check(()))
+    assert summary(CaseSplit(problem, tasks, SearchLimits()).run(100)) == summary(problem.check(()))
     whole = vectors(())
     parts = list(map(vectors, tasks.explored))
     assert set().union(*parts) == whole

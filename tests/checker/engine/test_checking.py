@@ -20,7 +20,7 @@ from raftproof import (
     simulate,
     sometimes,
 )
-from raftproof.budget import Progress, peak_memory
+from raftproof.budget import SearchProgress, peak_memory
 from raftproof.errors import ModelError, UsageError
 from raftproof.report.document import counterexample_document
 from raftproof.report.narration.narrator import Narrator
@@ -173,7 +173,7 @@ def test_a_missing_witness_makes_the_verdict_vacuous(mode: Any) -> None:
 
 @pytest.mark.parametrize("mode", MODES)
 def test_ctrl_c_gives_the_partial_figures(mode: Any) -> None:
-    def interrupt(_: Progress) -> None:
+    def interrupt(_: SearchProgress) -> None:
         raise KeyboardInterrupt
 
     result = check(counters(limit=400), [], mode=mode, progress=interrupt)

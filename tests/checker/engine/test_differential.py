@@ -7,7 +7,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from raftproof import Network, Property, System, check
-from raftproof.budget import Limits
+from raftproof.budget import SearchLimits
 from raftproof.engine import GlobalState
 from raftproof.engine.counterexamples import execute, first_violation
 from raftproof.engine.protocol import SearchOptions
@@ -49,7 +49,7 @@ def test_subsumption_agrees_with_reference(
 @settings(max_examples=cases(400, part=20))
 @given(tables.systems(), st.booleans(), guesses)
 def test_subsumption_visits_exactly_the_reachable_states(system: System, symmetry: bool, first_guess: int) -> None:
-    reference = ReferenceSearch(system, [], SearchOptions(Limits(max_states=LIMIT)))
+    reference = ReferenceSearch(system, [], SearchOptions(SearchLimits(max_states=LIMIT)))
     reference.run()
     if reference.limit is not None:
         return

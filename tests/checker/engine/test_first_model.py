@@ -26,7 +26,7 @@ from raftproof import (
     recoverable,
     simulate,
 )
-from raftproof.budget import SEARCH_CLOCK, Budget, Limits
+from raftproof.budget import SEARCH_CLOCK, Budget, SearchLimits
 from raftproof.engine import MODES, Mode
 from raftproof.engine.jit.kernel import IS_INTERPRETED
 from raftproof.engine.jit.tiering import ANNOUNCEMENT, Compilation, interpreting
@@ -190,7 +190,7 @@ def test_the_switch_to_machine_code_changes_no_result(system: System, properties
 
 def test_compiling_does_not_count_for_max_seconds() -> None:
     with patch("time.monotonic", return_value=1.0) as clock, patch.object(SEARCH_CLOCK, "_stopped_s", 0.0):
-        budget = Budget(Limits(max_seconds=10), None)
+        budget = Budget(SearchLimits(max_seconds=10), None)
         budget.pause()
         clock.return_value += 100
         assert budget.limit_reached(0, 0, 0, 0) is None

@@ -36,7 +36,7 @@ from raftproof.engine import GlobalState
 from raftproof.engine.monitor import ARGUMENTS
 from raftproof.engine.semantics import Semantics
 from raftproof.errors import ModelError, UsageError
-from raftproof.model import Kind
+from raftproof.model import PropertyKind
 from raftproof.raft import Bounds, raft_properties, raft_system
 from raftproof.raft.labels import RaftLabels
 from raftproof.raft.process import Node
@@ -146,7 +146,7 @@ def test_violating_states_are_marked(system: System, properties: list[Property],
     graph = graph_within_limit(system, properties, symmetry)
     if graph is None:
         return
-    invariants = [checked for checked in properties if checked.kind is Kind.ALWAYS and checked.over != "step"]
+    invariants = [checked for checked in properties if checked.kind is PropertyKind.ALWAYS and checked.over != "step"]
     for _, known in graph.nodes(data=True):
         alike = list(orbit_of(system, known["state"])) if symmetry else [known["state"]]
         assert known["violates"] == tuple(

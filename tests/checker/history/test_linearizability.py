@@ -4,13 +4,13 @@ from dataclasses import replace
 
 import pytest
 
-from raftproof.budget import Budget, Limits
+from raftproof.budget import Budget, SearchLimits
 from raftproof.history import ClientCall, ClientEvent, KeyValue, Register
 from raftproof.history.linearizability import ModelSteps, SearchResult, search, search_all
 from raftproof.history.parts import parts_of
 from tests.checker.history.simulated import calls_of
 
-NO_LIMIT = Budget(Limits(), None)
+NO_LIMIT = Budget(SearchLimits(), None)
 
 
 def invoked(process: int, function: str, value: object = None, result: object = None) -> list[ClientEvent]:
@@ -72,7 +72,7 @@ def test_a_hard_group_does_not_hide_an_impossible_one() -> None:
     model = KeyValue()
     parts = parts_of(model, calls_of([*hard, *wrong]))
     assert [part.keys for part in parts] == [("hard",), ("wrong",)]
-    results = search_all([part.calls for part in parts], ModelSteps(model), Budget(Limits(max_seconds=20), None))
+    results = search_all([part.calls for part in parts], ModelSteps(model), Budget(SearchLimits(max_seconds=20), None))
     assert [result.linearizable for result in results] == [None, False]
 
 

@@ -7,7 +7,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-from raftproof.budget import Budget, Limits
+from raftproof.budget import Budget, SearchLimits
 from raftproof.history import ClientEvent, Operation, judge_history
 from raftproof.history import judge as history_judge
 from raftproof.history.events import forgotten
@@ -65,8 +65,8 @@ def test_unseen_writes_change_no_answer(kind: str) -> None:
         calls = [forgotten(call) if random.random() < 0.4 else call for call in calls_of(faulty(world, random, 9, 3))]
         fewer = world.model.without_unseen_writes(calls)
         steps = ModelSteps(world.model)
-        answer = search(calls, steps, Budget(Limits(), None)).linearizable
-        assert search(fewer, steps, Budget(Limits(), None)).linearizable == answer, seed
+        answer = search(calls, steps, Budget(SearchLimits(), None)).linearizable
+        assert search(fewer, steps, Budget(SearchLimits(), None)).linearizable == answer, seed
         answers.add(answer)
         left_out += len(calls) - len(fewer)
     assert answers == {True, False}

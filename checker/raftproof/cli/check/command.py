@@ -11,7 +11,7 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raftproof import engine
-from raftproof.budget import Limits, available_cores, default_memory
+from raftproof.budget import SearchLimits, available_cores, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.library import library_report, library_total
@@ -50,7 +50,7 @@ MAX_CASES = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
 
-FOR_MODELS = {"model", "only", "mode", "symmetry", "workers", "json", "save", *asdict(Limits())}
+FOR_MODELS = {"model", "only", "mode", "symmetry", "workers", "json", "save", *asdict(SearchLimits())}
 
 SEARCH = o.OptionGroup("Search")
 
@@ -89,7 +89,7 @@ class CheckOptions:
     only: Sequence[str]
     mode: Mode | None
     symmetry: bool
-    limits: Limits
+    limits: SearchLimits
     workers: int | None
     ray: str | None
     json: str | None
@@ -183,7 +183,7 @@ def check(
         only=only or (),
         mode=o.one_of("mode", mode, MODES) if mode else None,
         symmetry=symmetry,
-        limits=Limits(max_states, max_depth, max_seconds, o.parse_memory(max_memory)),
+        limits=SearchLimits(max_states, max_depth, max_seconds, o.parse_memory(max_memory)),
         workers=workers,
         ray=ray,
         json=json,

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 import typer
 
-from raftproof.budget import Progress, default_memory
+from raftproof.budget import SearchProgress, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES, USAGE_ERROR
 from raftproof.cli.judge import history_report
@@ -101,7 +101,7 @@ def judge_with_progress(file: str, /, **options: Any) -> HistoryJudgement:
         return judge_history(file, progress=progress, **options)
 
 
-def search_progress(now: Progress) -> str:
+def search_progress(now: SearchProgress) -> str:
     return f"{now.states:,} configurations so far, operation {now.depth:,} of {now.frontier:,}, {now.seconds:.0f} s"
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec import structs
 
-from raftproof.budget import Progress
+from raftproof.budget import SearchProgress
 from raftproof.conformance.errors import InconclusiveError, MalformedStepError
 from raftproof.conformance.exploration.audit import NewStateTests, audit, verify
 from raftproof.conformance.exploration.dumps import multiplying_fields
@@ -34,7 +34,7 @@ from raftproof.engine.case_split import Case
 from raftproof.engine.checking import verdict_of
 from raftproof.engine.symmetry import AsymmetryError
 from raftproof.judgement import Violation
-from raftproof.model import Deliver, Kind, Network, Step
+from raftproof.model import Deliver, Network, PropertyKind, Step
 from raftproof.model.properties import RAISED
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.process import CrashWithin
@@ -117,7 +117,7 @@ def property_names(
     known = [each.name for each in (*OF_THE_CLUSTER, *OF_A_SERVER)]
     advice = "for a library, expected one of " + ", ".join(known)
     chosen = [property_name(name, known, advice) for name in only] or known
-    possible = [each.name for each in library_properties(bounds) if each.kind is Kind.SOMETIMES]
+    possible = [each.name for each in library_properties(bounds) if each.kind is PropertyKind.SOMETIMES]
     return (*chosen, *(name for name in possible if witnesses is None or name in witnesses))
 
 
@@ -181,13 +181,15 @@ class LibraryExploration:
             unsupported=library.unsupported,
         )
         violated = result.counterexample and result.counterexample.violated
-        always = [each for each in found.properties if each.kind is Kind.ALWAYS]
-        always += [PropertyResult(each.name, Kind.ALWAYS, "holds", each.description) for each in self._of_a_server()]
+        always = [each for each in found.properties if each.kind is PropertyKind.ALWAYS]
+        always += [
+            PropertyResult(each.name, PropertyKind.ALWAYS, "holds", each.description) for each in self._of_a_server()
+        ]
         if violated and all(each.name != violated for each in always):
-            always.append(PropertyResult(violated, Kind.ALWAYS, "violated"))
+            always.append(PropertyResult(violated, PropertyKind.ALWAYS, "violated"))
         otherwise: Any = "holds" if result.complete and not violated else "inconclusive"
         checked = [replace(each, verdict="violated" if each.name == violated else otherwise) for each in always]
-        witnesses = [each for each in found.properties if each.kind is Kind.SOMETIMES]
+        witnesses = [each for each in found.properties if each.kind is PropertyKind.SOMETIMES]
         checked += [
             each if result.complete or each.verdict == "holds" else replace(each, verdict="inconclusive")
             for each in witnesses
@@ -280,7 +282,7 @@ class LibraryExploration:
         return events
 
 
-def show_progress(show: Callable[[Progress], None], progress: Progress) -> None:
+def show_progress(show: Callable[[SearchProgress], None], progress: SearchProgress) -> None:
     """For the engines, the violation of a single server's property is an exception."""
     show(replace(progress, note=progress.note.replace(repr(RAISED), "a property of a single server")))
 

@@ -7,7 +7,7 @@ from itertools import permutations, product
 from raftproof.engine.abstraction.local_search import Numbers, Sets
 from raftproof.engine.tables.evaluator import PropertyEvaluator
 from raftproof.engine.tables.transitions import Tables
-from raftproof.model import Kind, Property
+from raftproof.model import Property, PropertyKind
 
 
 class AbstractEvaluator:
@@ -52,5 +52,5 @@ class AbstractEvaluator:
     def _compute_finds_at(self, arguments: Numbers) -> bool:
         """Evaluate the property on one choice of nodes."""
         self._tick()
-        wanted = self.property.kind is Kind.SOMETIMES  # a witness is true, a violation false
+        wanted = self.property.kind is PropertyKind.SOMETIMES  # a witness is true, a violation false
         return self._evaluator.is_ever(wanted, arguments)

@@ -22,7 +22,7 @@ from raftproof.engine.subsumption.search import refuse_unless_valid
 from raftproof.engine.symmetry import Permutation, Symmetry, inverse
 from raftproof.engine.tables.transitions import BrokenStepError, Tables
 from raftproof.errors import UsageError
-from raftproof.model import Kind, Property, System, Value
+from raftproof.model import Property, PropertyKind, System, Value
 
 TICKS_PER_BUDGET_CHECK = 256
 
@@ -205,7 +205,7 @@ class AbstractionSearch:
         nodes = self._states[key].nodes
         finding = [evaluator for evaluator in self._evaluators if evaluator.finds(nodes, ghost)]
         for evaluator in finding:
-            if evaluator.property.kind is Kind.ALWAYS:
+            if evaluator.property.kind is PropertyKind.ALWAYS:
                 self.inconclusive_reason = f"{evaluator.property.name!r} may be violated"
                 return
             self._abstract_monitor.witness_depth[evaluator.property.name] = self.depth

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 
 from msgspec import Struct, structs
 
-from raftproof.engine.audit.variables import Change, Variables
+from raftproof.engine.audit.variables import ChangedVariable, Variables
 from raftproof.engine.semantics import Semantics, describe, execute_inputs, execute_start, execute_step, ghost_after
 from raftproof.engine.symmetry import comparable
 from raftproof.errors import ModelError
@@ -87,7 +87,7 @@ def verify_deterministic(semantics: Semantics, answers: Answers, variables: Vari
         verify_independent(repetition, answers, changes)
 
 
-def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequence[Change]) -> None:
+def verify_independent(repetition: "Repetition", answers: Answers, changes: Sequence[ChangedVariable]) -> None:
     """Repeat all calls, each with the variables as they were before the search. Raises ModelError."""
 
     def reset() -> None:

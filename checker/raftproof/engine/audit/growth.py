@@ -8,7 +8,7 @@ looks for evidence: a loop that only adds messages.
 from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 
-from raftproof.budget import LimitError, Limits
+from raftproof.budget import LimitError, SearchLimits
 from raftproof.engine.behaviour import Execution
 from raftproof.engine.counterexamples import counterexample
 from raftproof.engine.result import Event, GlobalState
@@ -35,7 +35,7 @@ MAX_LOOPS = 300
 class GrowthDetector:
     """Watches the levels of a breadth-first search. `warning` describes the growth, if it was found."""
 
-    def __init__(self, semantics: Semantics, limits: Limits) -> None:
+    def __init__(self, semantics: Semantics, limits: SearchLimits) -> None:
         self._semantics = semantics
         self._limits = limits
         self._suspicions = 0

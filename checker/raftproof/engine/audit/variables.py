@@ -38,7 +38,7 @@ class Namespace(NamedTuple):
         return {name: value for name, value in found.items() if not name.startswith("__")}
 
 
-class Change(NamedTuple):
+class ChangedVariable(NamedTuple):
     """A variable, its value at the start of a search, and its value now."""
 
     namespace: Namespace
@@ -81,12 +81,12 @@ class Variables:
             for namespace in namespaces_of(root, seen, MAX_DEPTH):
                 self._first.append((namespace, copy_of(namespace.variables(), MAX_DEPTH + 1)))
 
-    def changes(self) -> Iterator[Change]:
+    def changes(self) -> Iterator[ChangedVariable]:
         """Yield the variables that have changed since this object was created."""
         for namespace, first in self._first:
             last = namespace.variables()
             for name in first | last:
-                change = Change(namespace, name, first.get(name, UNSET), last.get(name, UNSET))
+                change = ChangedVariable(namespace, name, first.get(name, UNSET), last.get(name, UNSET))
                 if (change.first is UNSET) != (change.last is UNSET) or not is_identical(change.first, change.last):
                     yield change
 

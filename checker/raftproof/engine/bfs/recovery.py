@@ -18,7 +18,7 @@ import numpy as np
 from raftproof.engine.bfs.kernels import mark_backwards
 from raftproof.engine.bfs.search import SHARDS, BfsSearch, StateId, batches
 from raftproof.engine.counterexamples import counterexample, trapped
-from raftproof.engine.monitor import Evaluator
+from raftproof.engine.monitor import StateEvaluator
 from raftproof.engine.result import GlobalState
 from raftproof.engine.tables.columns import Array
 from raftproof.errors import ModelError
@@ -118,7 +118,7 @@ def find_predecessors(search: BfsSearch) -> Predecessors | None:
     return Predecessors(starts, np.concatenate(sources)[order])
 
 
-def has_goal(search: BfsSearch, evaluator: Evaluator, vector: Array) -> bool:
+def has_goal(search: BfsSearch, evaluator: StateEvaluator, vector: Array) -> bool:
     """Return whether the goal is true in a vector. Raises ModelError if its permutations disagree."""
     processes, ghost = search.tables.vector(vector)
     state = GlobalState(processes, frozenset(), ghost)

@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Literal, NamedTuple
 
-from raftproof.budget import Budget, Limits, Progress, peak_memory
+from raftproof.budget import Budget, SearchLimits, SearchProgress, peak_memory
 from raftproof.engine.audit.determinism import MIN_CALLS, remembered, verify_deterministic
 from raftproof.engine.audit.variables import Variables
 from raftproof.engine.behaviour import MAX_CACHED, Execution
@@ -21,7 +21,7 @@ from raftproof.engine.semantics import Semantics
 from raftproof.engine.shrinking import shrink_behaviour
 from raftproof.engine.simulation.scheduler import Faults, Scheduler
 from raftproof.errors import UsageError
-from raftproof.model import Kind, Property, Step, System, Value
+from raftproof.model import Property, PropertyKind, Step, System, Value
 from raftproof.model.properties import RAISED
 from raftproof.verdict import Verdict
 
@@ -61,7 +61,7 @@ class SimulatedProperty:
     """
 
     name: str
-    kind: Kind
+    kind: PropertyKind
     verdict: SimulatedVerdict
     source: str = ""
     walks: int = 0
@@ -127,7 +127,7 @@ def simulate(
     rates: Mapping[Value, float] | None = None,
     measure: Measure | None = None,
     max_seconds: float | None = None,
-    progress: Callable[[Progress], None] | None = None,
+    progress: Callable[[SearchProgress], None] | None = None,
     bounds: dict[str, Any] | None = None,
     record: Record | None = None,
 ) -> Simulation:
@@ -169,7 +169,7 @@ def simulate(
     """
     refuse_unless_valid(properties, seed, steps, walks)
     simulator = Simulator(system, properties, faults or Faults(), rates or {}, measure)
-    budget = Budget(Limits(max_seconds=max_seconds), progress)
+    budget = Budget(SearchLimits(max_seconds=max_seconds), progress)
     try:
         simulator.run(seed, steps, walks, budget, record)
         simulator.verify_deterministic(MIN_CALLS)
@@ -381,10 +381,10 @@ class Simulator:
     def _property_results(self, violated: str | None) -> Iterator[SimulatedProperty]:
         for checked in self._properties:
             walks = self._met[checked.name]
-            if checked.kind is Kind.SOMETIMES:
+            if checked.kind is PropertyKind.SOMETIMES:
                 verdict: SimulatedVerdict = "met" if walks else "never met"
             else:
                 verdict = "violated" if checked.name == violated else "not violated"
             yield SimulatedProperty(checked.name, checked.kind, verdict, checked.source, walks)
         if violated == RAISED:
-            yield SimulatedProperty(RAISED, Kind.ALWAYS, "violated")
+            yield SimulatedProperty(RAISED, PropertyKind.ALWAYS, "violated")

@@ -22,7 +22,7 @@ from raftproof.engine.monitor import Monitor
 from raftproof.engine.symmetry import inverse
 from raftproof.engine.tables.columns import Array, Column, ExactInterner, Interner
 from raftproof.engine.tables.transitions import Tables
-from raftproof.model import Kind, Property, Value
+from raftproof.model import Property, PropertyKind, Value
 from raftproof.model.system import require_hashable
 
 BATCH_ROWS = 1 << 17
@@ -37,7 +37,7 @@ class BrokenInvariant(NamedTuple):
     """The position of the vector among those that were evaluated."""
 
 
-class View:
+class ViewTable:
     """The view of one property, applied to all nodes or to all ghosts. Here, both are called *items*.
 
     Two items have the same *signature* if their views are identical under every permutation. The property cannot tell
@@ -101,8 +101,8 @@ class PropertyEvaluator:
 
     def __init__(self, checked: Property, tables: Tables) -> None:
         self.property = checked
-        self.states = View(lambda node: tables.nodes.values[node][1], checked.view, tables.permuted_nodes)
-        self.ghosts = View(lambda ghost: tables.ghosts.values[ghost], checked.ghost_view, tables.permuted_ghosts)
+        self.states = ViewTable(lambda node: tables.nodes.values[node][1], checked.view, tables.permuted_nodes)
+        self.ghosts = ViewTable(lambda ghost: tables.ghosts.values[ghost], checked.ghost_view, tables.permuted_ghosts)
         self._tables = tables
         self._permutations = range(len(tables.symmetry.permutations))
         self._evaluated: set[bytes] = set()  # the signatures of arguments
@@ -197,7 +197,7 @@ class VectorEvaluator:
             batch = rows[first : first + BATCH_ROWS]
             for evaluator in self._evaluators:
                 name = evaluator.property.name
-                if evaluator.property.kind is Kind.ALWAYS:
+                if evaluator.property.kind is PropertyKind.ALWAYS:
                     row = evaluator.find_row(False, batch)
                     if row is not None:
                         return BrokenInvariant(name, first + row)

@@ -8,7 +8,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
-from raftproof.budget import Progress
+from raftproof.budget import SearchProgress
 from raftproof.engine import Result, check
 from raftproof.raft.mutants.catalogue import Mutant
 from raftproof.raft.properties import property_named, raft_properties
@@ -57,7 +57,7 @@ def verdict_of_mutants(checked: Sequence[CheckedMutant]) -> Verdict:
     return "inconclusive" if any(each.is_inconclusive for each in checked) else "holds"
 
 
-def check_mutants(mutants: Sequence[Mutant], progress: Callable[[Progress], None]) -> Iterator[CheckedMutant]:
+def check_mutants(mutants: Sequence[Mutant], progress: Callable[[SearchProgress], None]) -> Iterator[CheckedMutant]:
     """Check the mutants one after another, up to the first that is interrupted."""
     for mutant in mutants:
         result = explore_mutant(mutant, mutant.violates, progress)
@@ -82,7 +82,7 @@ class MutantTask(NamedTuple):
 
 
 def check_mutants_on_workers(
-    mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[Progress], None]
+    mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[SearchProgress], None]
 ) -> list[CheckedMutant]:
     """Check the mutants in parallel."""
     waiting = []
@@ -100,7 +100,7 @@ def check_mutants_on_workers(
         results[task.mutant.name, task.only] = result
         if len(results) % EXPLORATIONS_PER_PROGRESS_NOTE == 0:
             note = f"{len(results)} of {len(waiting)} explorations"
-            progress(Progress(0, 0, 0, 0, time.monotonic() - started, note))
+            progress(SearchProgress(0, 0, 0, 0, time.monotonic() - started, note))
 
     checked = []
     for mutant in mutants:
@@ -111,7 +111,10 @@ def check_mutants_on_workers(
 
 
 def explore_mutant(
-    mutant: Mutant, only: str | None, progress: Callable[[Progress], None] | None = None, workers: int | None = None
+    mutant: Mutant,
+    only: str | None,
+    progress: Callable[[SearchProgress], None] | None = None,
+    workers: int | None = None,
 ) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
     properties = (property_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)

@@ -7,7 +7,7 @@ from raftproof.engine import Counterexample, GlobalState
 from raftproof.engine.monitor import ARGUMENTS
 from raftproof.engine.semantics import describe
 from raftproof.errors import ModelError
-from raftproof.model import START, Kind, Property, Step
+from raftproof.model import START, Property, PropertyKind, Step
 from raftproof.model.properties import RAISED
 from raftproof.report.labels import Labels, PlainLabels, differences, fields_of, input_text
 from raftproof.report.narration.behaviour import Behaviour, ExecutedEvent, SentEnvelope
@@ -37,7 +37,7 @@ class Narrator:
         ghost: bool = False,
     ) -> None:
         self.labels = labels or PlainLabels()
-        self.invariants = [each for each in properties if each.kind is Kind.ALWAYS]
+        self.invariants = [each for each in properties if each.kind is PropertyKind.ALWAYS]
         self._draw = draw
         self._shows_ghost = ghost
 

@@ -15,7 +15,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, JSONResponse, PlainTextResponse, Response
 from starlette.routing import Route
 
-from raftproof.budget import LimitError, Progress
+from raftproof.budget import LimitError, SearchProgress
 from raftproof.errors import RaftproofError
 from raftproof.report.web.goals import find
 from raftproof.report.web.page import Page, html, to_json
@@ -64,7 +64,7 @@ class ExplorerServer(uvicorn.Server):
             return PlainTextResponse(str(error), 400)
 
     def _answer(self, explorer: Explorer, question: PageRequest, number: int) -> Response:
-        def on_progress(progress: Progress) -> None:
+        def on_progress(progress: SearchProgress) -> None:
             if self.should_exit or number != self._questions:
                 raise LimitError("stopped")
             self._progress = progress.note or f"{progress.states:,} states, {progress.depth} steps deep"

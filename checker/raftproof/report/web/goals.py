@@ -8,7 +8,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Any, NamedTuple
 
-from raftproof.budget import Progress
+from raftproof.budget import SearchProgress
 from raftproof.engine import GlobalState, Result, check
 from raftproof.engine.graph import NonRaisingProcess, without_raising
 from raftproof.engine.semantics import Semantics
@@ -71,7 +71,7 @@ class Field(NamedTuple):
     name: str
 
 
-def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progress], None] | None = None) -> Way:
+def find(explorer: Explorer, address: str, text: str, progress: Callable[[SearchProgress], None] | None = None) -> Way:
     """Search from the end of a behaviour. Raises UsageError for an invalid condition.
 
     A way to the condition is a counterexample to the invariant that it is never true, so this is an ordinary check.
@@ -105,7 +105,7 @@ def find(explorer: Explorer, address: str, text: str, progress: Callable[[Progre
     return Way(f"{name}: not decided after {result.states:,} states ({result.limit}). Smaller bounds help.")
 
 
-def search(system: System, never: Property, progress: Callable[[Progress], None] | None) -> Result:
+def search(system: System, never: Property, progress: Callable[[SearchProgress], None] | None) -> Result:
     """Use bfs mode for a shortest way, and subsumption mode to find out fast whether there is any."""
     run = partial(check, system, [never], max_memory=MAX_MEMORY_BYTES, progress=progress)
     if system.network is not Network.DUPLICATING:

@@ -7,7 +7,7 @@ from typing import Any
 from raftproof.engine import Event
 from raftproof.engine.behaviour import MAX_CACHED
 from raftproof.engine.semantics import Semantics
-from raftproof.model import Kind, Property, System
+from raftproof.model import Property, PropertyKind, System
 from raftproof.report.narration.narrator import Narrator
 from raftproof.report.narration.records import NarratedStep
 from raftproof.report.web.addresses import Cursor
@@ -24,7 +24,7 @@ class Explorer:
         self.semantics = Semantics(system, MAX_CACHED)
         self.narrator = narrator or Narrator(properties)
         self.names = [self.narrator.labels.process(pid) for pid in range(len(system.processes))]
-        self._reachability = [each for each in properties if each.kind is Kind.SOMETIMES]
+        self._reachability = [each for each in properties if each.kind is PropertyKind.SOMETIMES]
 
     def cursor(self, address: str) -> Cursor:
         """Return the end of a behaviour. Raises UsageError if it is not possible."""
@@ -80,4 +80,4 @@ def order_of_option(step: NarratedStep) -> tuple[int, bool, int]:
 
 
 def never(situation: Property) -> Property:
-    return replace(situation, kind=Kind.ALWAYS, function=lambda *seen: not situation.says(*seen))
+    return replace(situation, kind=PropertyKind.ALWAYS, function=lambda *seen: not situation.says(*seen))

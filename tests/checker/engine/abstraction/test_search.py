@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from raftproof import Deliver, Network, Progress, Property, Send, Step, System, always, check, sometimes
+from raftproof import Deliver, Network, Property, SearchProgress, Send, Step, System, always, check, sometimes
 from raftproof.engine import GlobalState
 from raftproof.engine.abstraction import local_search
 from raftproof.engine.abstraction.search import AbstractionSearch
@@ -123,7 +123,7 @@ COIN = System([Coin()], abstraction_key=lambda before, state: 0)
     ],
 )
 def test_unreachable_states_decide_nothing(checked: Property, verdict: str, note: str) -> None:
-    reports: list[Progress] = []
+    reports: list[SearchProgress] = []
     result = check(COIN, [checked], mode="abstraction", progress=reports.append)
     assert (result.verdict, result.mode) == (verdict, "subsumption" if note else "abstraction")
     assert note in "".join(report.note for report in reports)

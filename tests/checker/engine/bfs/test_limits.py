@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from raftproof import Result, check, recoverable
-from raftproof.budget import Budget, Limits, MemoryLimitError, peak_memory
+from raftproof.budget import Budget, MemoryLimitError, SearchLimits, peak_memory
 from raftproof.engine.bfs import recovery
 from raftproof.engine.bfs.search import BfsSearch
 from raftproof.engine.bfs.shards import Shard
@@ -50,8 +50,8 @@ def test_memory_that_tables_would_take_is_counted_before_they_grow(
 
 
 def test_an_allocation_beyond_the_memory_limit_is_refused() -> None:
-    Budget(Limits(), None).afford(2**60)
-    budget = Budget(Limits(max_memory=peak_memory() + 2**30), None)
+    Budget(SearchLimits(), None).afford(2**60)
+    budget = Budget(SearchLimits(max_memory=peak_memory() + 2**30), None)
     budget.afford(2**20)
     with pytest.raises(MemoryLimitError, match=r"max_memory=\d+"):
         budget.afford(2**31)

@@ -27,7 +27,7 @@ from raftproof import (
     simulate,
     sometimes,
 )
-from raftproof.budget import Limits
+from raftproof.budget import SearchLimits
 from raftproof.engine import Event, Faults, shrinking
 from raftproof.engine.behaviour import Execution, kind_of
 from raftproof.engine.counterexamples import counterexample, execute, first_violation
@@ -75,7 +75,7 @@ def test_every_step_of_a_walk_is_a_step_of_the_system(system: System, seed: int)
 @settings(max_examples=cases(200))
 @given(NETWORKS, SEEDS)
 def test_a_walk_visits_only_reachable_states(system: System, seed: int) -> None:
-    reference = ReferenceSearch(system, [], SearchOptions(Limits(max_states=2_000)))
+    reference = ReferenceSearch(system, [], SearchOptions(SearchLimits(max_states=2_000)))
     reference.run()
     if reference.limit is not None:
         return
