@@ -1,6 +1,7 @@
 # make run    install, and explore every behaviour of a suite of small clusters
 # make test   install what the tests need, and run those that find each kind of bug once
-# make thorough   run all tests, with all their cases: real clusters, real etcd, other implementations
+# make thorough   run all tests with all their cases, for hours; PART=NAME runs one part, of at most 15 minutes
+# make thorough-list   describe the parts
 # make kubernetes   build kube-apiserver, and run it on raftproof and on etcd; needs Go
 # make coverage   make test, and write to build/coverage which lines ran
 # make lint   ruff, mypy --strict, and the rules for imports
@@ -18,7 +19,7 @@ PYTEST := $(BIN)/python -m pytest --dist worksteal -n $$(( $$(getconf _NPROCESSO
 # One process more than there are cores: some tests wait for servers.
 PIP := $(BIN)/python -m pip install --quiet --disable-pip-version-check --constraint constraints.txt
 
-.PHONY: run install test thorough coverage kubernetes lint lint-pages bench docs wheel lock proto clean
+.PHONY: run install test thorough thorough-list coverage kubernetes lint lint-pages bench docs wheel lock proto clean
 
 run: install
 	$(BIN)/raftproof check
@@ -28,9 +29,11 @@ install: $(VENV)/installed
 test: $(VENV)/installed-dev
 	$(PYTEST)
 
-thorough: $(VENV)/installed-dev
-	$(PIP) --editable '.[distributed,docs,second-opinion]'
-	THOROUGH=1 KILLS=200 $(PYTEST)
+thorough: $(VENV)/installed-thorough
+	$(BIN)/python -m tests.thorough $(PART)
+
+thorough-list:
+	@$(PYTHON) -m tests.thorough --list
 
 coverage: $(VENV)/installed-dev
 	$(PYTEST) --cov --cov-report=term --cov-report=html
@@ -83,6 +86,10 @@ $(VENV)/installed: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 $(VENV)/installed-dev: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 	$(PIP) --editable '.[test,dev]'
 	@touch $(VENV)/installed $@
+
+$(VENV)/installed-thorough: $(VENV)/installed-dev
+	$(PIP) --editable '.[distributed,docs,second-opinion]'
+	@touch $@
 
 $(VENV)/installed-docs: pyproject.toml constraints.txt | $(VENV)/python-is-new-enough
 	$(PIP) --editable '.[server,explorer,docs]'

@@ -16,7 +16,7 @@ jobs:
   everything:
     name: Lint, tests, documents and other programs, on the oldest Python
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v4
         with:

@@ -9,10 +9,28 @@ permissions:
   contents: read
 
 jobs:
-  thorough:
-    name: All tests, with TLC, etcd, h2spec and the other libraries
+  parts:
+    name: List the parts of make thorough
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 5
+    outputs:
+      names: ${{ steps.list.outputs.names }}
+    steps:
+      - uses: actions/checkout@v4
+      - id: list
+        run: |
+          names=$(python3 -m tests.thorough --json)
+          echo "names=$names" >> "$GITHUB_OUTPUT"
+
+  thorough:
+    name: ${{ matrix.part }}
+    needs: parts
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        part: ${{ fromJSON(needs.parts.outputs.names) }}
     env:
       ALLOWED_SKIPS: shared/data|only root|may not mount
       TLA2TOOLS: ${{ github.workspace }}/build/tla2tools.jar
@@ -36,7 +54,12 @@ jobs:
         env:
           GH_TOKEN: ${{ github.token }}
       - run: .ci/install-tools
-      - run: PATH="$PWD/build/tools:$PATH" make thorough
+      - run: PATH="$PWD/build/tools:$PATH" make thorough PART=${{ matrix.part }}
+      - uses: actions/upload-artifact@v4
+        if: always()
+        with:
+          name: thorough-${{ matrix.part }}
+          path: build/thorough
 
   coverage:
     name: Coverage of the default tests

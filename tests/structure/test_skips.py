@@ -11,6 +11,7 @@ pytest_plugins = ["pytester"]
 def test_only_allowed_skips_remain(
     pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch, allowed: str | None, skipped: int, failed: int
 ) -> None:
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # they take seconds to load
     monkeypatch.delenv("ALLOWED_SKIPS", raising=False)
     if allowed:
         monkeypatch.setenv("ALLOWED_SKIPS", allowed)

@@ -83,6 +83,7 @@ def checked(options: str, capsys: Capture) -> tuple[int, dict[str, Any]]:
     return code, json.loads(out)
 
 
+@pytest.mark.thorough
 def test_the_suite_holds_and_executes_every_statement_and_branch_of_the_core(capsys: Capture) -> None:
     code, document = checked("", capsys)
     assert (code, document["verdict"], document["complete"]) == (0, "holds", True)

@@ -12,10 +12,11 @@ from random import Random
 
 import pytest
 
+from tests.conftest import cases
 from tests.impl.node.storage.test_killed import DAMAGES
 from tests.system.cluster.processes import MAX_WAIT_S, Running, running
 
-KILLS = int(os.environ.get("KILLS", "5"))
+KILLS = int(os.environ.get("KILLS", cases(200, part=40)))
 WRITERS = 4
 KEYS = 20
 OPTIONS = ("--snapshot-count", "40", "--election-timeout", "100", "--heartbeat-interval", "10")

@@ -16,10 +16,10 @@ import pytest
 from raftimpl.core.raft import persisted
 from raftimpl.core.types import DurableState
 from raftimpl.node.errors import DiskError
-from tests.conftest import ROOT
+from tests.conftest import ROOT, cases
 from tests.impl.node.storage.writing_process import content_of, opened, write_number
 
-KILLS = int(os.environ.get("KILLS", "20"))
+KILLS = int(os.environ.get("KILLS", cases(200)))
 
 
 class Expected:

@@ -1,0 +1,89 @@
+"""The parts of `make thorough`, and so the jobs of the weekly workflow. Every test belongs to exactly one.
+
+A part should take at most `MAX_MINUTES` on two cores. If it takes longer, its durations.txt shows where to split it.
+This module imports only the standard library: the workflow reads it before anything is installed.
+"""
+
+from functools import cache
+from typing import NamedTuple
+
+MAX_MINUTES = 15
+
+
+class Part(NamedTuple):
+    """Tests that run together.
+
+    `paths` has folders, files and `file::function`, below tests/. If several match a test, the longest one decides.
+    A subject that is too slow for one part has several `shards`, which take its tests in turn.
+    """
+
+    subject: str
+    description: str
+    paths: tuple[str, ...]
+    shards: int = 1
+    shard: int = 0
+
+    @property
+    def name(self) -> str:
+        return self.subject if self.shards == 1 else f"{self.subject}-{self.shard + 1}"
+
+
+def libraries(*names: str) -> tuple[str, ...]:
+    return tuple(f"system/adapters/test_{name}.py" for name in names)
+
+
+SUBJECTS = (
+    Part("spec", "the specification, and its proof", ("spec", "checker/prove/safety", "checker/prove/export")),
+    Part("provers", "quorum systems, the interpreter, and the oldest Z3", ("checker/prove",)),
+    Part("proof", "the proof of the code, and wrong rules that it must refute", ("checker/prove/code",), shards=2),
+    Part("cvc5", "a second solver checks the proof of the code", ("checker/prove/code/test_cvc5.py",)),
+    Part("engines", "the search algorithms, on random models", ("checker/engine", "checker/model"), shards=2),
+    Part("raft", "the model of Raft: properties, refinement, simulation", ("checker/raft",), shards=2),
+    Part("mutants", "each known bug is found within its own bounds", ("checker/raft/test_mutants.py",), shards=2),
+    Part("suite", "the suite holds, and finds each known bug", ("checker/cli/test_suite.py",), shards=5),
+    Part("commands", "the commands, their reports, and Ray", ("checker",)),
+    Part("histories", "the judge of histories, and damaged inputs", ("checker/history", "fuzz")),
+    Part("oracle", "the judges of other Rafts", ("checker/conformance", "checker/oracle", "adapters"), shards=3),
+    Part("torture", "whole servers under faults, and their known bugs", ("checker/torture",), shards=2),
+    Part("server", "the core, the library, the store and the API", ("impl",)),
+    Part("cluster", "real processes: kills, members, upgrades, clients", ("system",)),
+    Part("etcd", "the same commands on real etcd and on our server", ("system/differential",)),
+    Part("abuse", "attacks on the client port", ("system/abuse",)),
+    Part("kubernetes", "the tests of Kubernetes' storage layer", ("system/kubernetes",), shards=2),
+    Part("adapters", "the tests that all adapters must pass", ("system/adapters",)),
+    Part(
+        "libraries-go",
+        "etcd's raft, HashiCorp's raft, dragonboat",
+        libraries("etcd_check", "etcd_lockstep", "etcd_traces", "hashicorp", "dragonboat"),
+    ),
+    Part(
+        "libraries-rust",
+        "raft-rs, openraft, noraft, little_raft, simple-raft",
+        libraries("raft_rs", "openraft", "noraft", "little_raft", "simple_raft"),
+    ),
+    Part(
+        "libraries-other",
+        "the libraries in Java, JavaScript and Python",
+        libraries("jgroups_raft", "microraft", "sofa_jraft", "gaggle", "liferaft", "pysyncobj", "raftos"),
+    ),
+    Part("docs", "the commands in the documents, and the site", ("structure", "thorough", "system/test_site.py")),
+)
+
+PARTS = {part.name: part for subject in SUBJECTS for part in (subject._replace(shard=n) for n in range(subject.shards))}
+
+
+def is_within(test_id: str, path: str) -> bool:
+    """Return whether a test, named as pytest does, is within one of a part's `paths`."""
+    prefix = f"tests/{path}"
+    return test_id == prefix or test_id.startswith((f"{prefix}/", f"{prefix}::", f"{prefix}["))
+
+
+@cache
+def subject_of(test_id: str) -> str | None:
+    matches = [(len(path), each.subject) for each in SUBJECTS for path in each.paths if is_within(test_id, path)]
+    return max(matches)[1] if matches else None
+
+
+def select(part: Part, test_ids: list[str]) -> list[str]:
+    """Return the tests of a part, given at least all tests of its subject, in pytest's order."""
+    return [each for each in test_ids if subject_of(each) == part.subject][part.shard :: part.shards]

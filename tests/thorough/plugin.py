@@ -1,0 +1,61 @@
+"""A plugin of pytest that runs one part, and writes down each result at once: a run that is killed loses none."""
+
+import shlex
+from collections import defaultdict
+from pathlib import Path
+
+import pytest
+
+from tests.thorough.parts import PARTS, select
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", choices=PARTS, help="run only the tests of this part of `make thorough`")
+    parser.addoption("--results", type=Path, help="the folder for failures.txt and durations.txt")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    is_worker = hasattr(config, "workerinput")  # of xdist, which passes its reports on
+    if config.getoption("--results") and not is_worker:
+        config.pluginmanager.register(Results(config.getoption("--results"), config.getoption("--hypothesis-seed")))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if name := config.getoption("--part"):
+        chosen = set(select(PARTS[name], [item.nodeid for item in items]))
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid not in chosen])
+        items[:] = [item for item in items if item.nodeid in chosen]
+
+
+class Results:
+    """Writes failures.txt, with the command that repeats each failure, and durations.txt."""
+
+    def __init__(self, folder: Path, seed: str | None) -> None:
+        self._failures = folder / "failures.txt"
+        self._durations = folder / "durations.txt"
+        self._options = [] if seed is None else [f"--hypothesis-seed={seed}"]
+        self._seconds: defaultdict[str, float] = defaultdict(float)
+        folder.mkdir(parents=True, exist_ok=True)
+        self._failures.unlink(missing_ok=True)
+        self._durations.unlink(missing_ok=True)
+
+    def pytest_collectreport(self, report: pytest.CollectReport) -> None:
+        if report.failed:
+            self._write_failure(report)
+
+    def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
+        if report.failed:
+            self._write_failure(report)
+        self._seconds[report.nodeid] += report.duration
+        if report.when == "teardown":
+            append(self._durations, f"{self._seconds[report.nodeid]:8.2f} s  {report.nodeid}\n")
+
+    def _write_failure(self, report: pytest.TestReport | pytest.CollectReport) -> None:
+        command = shlex.join(["pytest", *self._options, report.nodeid])
+        output = "".join(f"--- {title}\n{text}\n" for title, text in report.sections)
+        append(self._failures, f"=== THOROUGH=1 {command}\n{report.longreprtext}\n{output}\n")
+
+
+def append(file: Path, text: str) -> None:
+    with file.open("a", encoding="utf-8") as opened:
+        opened.write(text)

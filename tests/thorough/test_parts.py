@@ -1,0 +1,76 @@
+"""`make thorough` runs every test once, and keeps its failures."""
+
+import re
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.conftest import ROOT
+from tests.thorough import __main__ as runner
+from tests.thorough.parts import PARTS, SUBJECTS, is_within, select
+
+pytest_plugins = ["pytester"]
+
+TEST_IDS = [
+    f"{file.relative_to(ROOT).as_posix()}::{name}"
+    for file in sorted((ROOT / "tests").rglob("test_*.py"))
+    for name in re.findall(r"^(?:async def|def|class) ([Tt]est\w*)", file.read_text(encoding="utf-8"), re.MULTILINE)
+]
+"""Without their cases. Reading the files is much faster than importing them."""
+
+
+def test_every_test_belongs_to_exactly_one_part() -> None:
+    assert len(TEST_IDS) > 1_000
+    assert sorted(each for part in PARTS.values() for each in select(part, TEST_IDS)) == sorted(TEST_IDS)
+
+
+def test_every_path_has_tests_and_is_named_once() -> None:
+    paths = [path for each in SUBJECTS for path in each.paths]
+    assert len(set(paths)) == len(paths)
+    assert [path for path in paths if not any(is_within(each, path) for each in TEST_IDS)] == []
+
+
+def test_contributors_are_told_when_to_run_each_part() -> None:
+    text = (ROOT / "CONTRIBUTING.md").read_text(encoding="utf-8")
+    assert [each.subject for each in SUBJECTS if f"`{each.subject}`" not in text] == []
+
+
+def test_the_tests_that_ci_names_exist() -> None:
+    named = re.findall(r"tests/\S+::\w+", (ROOT / ".ci/run").read_text(encoding="utf-8"))
+    assert set() < set(named) <= set(TEST_IDS)
+
+
+def test_a_failed_part_does_not_stop_the_others(
+    monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    monkeypatch.setattr(runner, "pytest_command", lambda part: ["false" if part.name == "suite-1" else "true"])
+    monkeypatch.setattr(sys, "argv", ["thorough", "suite", "docs"])
+    assert runner.main() == 1
+    summary = capsys.readouterr().out.rpartition("\n\n")[2]
+    assert re.match(r"suite-1 .* FAILED: see build/thorough/suite-1\nsuite-2 .* passed\n", summary)
+    assert re.search(r"\ndocs .* passed\n$", summary)
+
+
+KILLED = """
+import os
+
+def test_fails():
+    assert 1 + 1 == 3
+
+def test_kills_the_run():
+    os.kill(os.getpid(), 9)
+"""
+
+
+def test_a_run_that_is_killed_leaves_its_failures(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("PYTHONPATH", str(ROOT))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")  # they take seconds to load
+    pytester.makepyfile(test_killed=KILLED)
+    plugins = ["-p", "hypothesispytest", "-p", "tests.thorough.plugin"]
+    done = pytester.runpytest_subprocess(*plugins, "--results=results", "--hypothesis-seed=7")
+    assert done.ret == -9
+    failures = Path("results/failures.txt").read_text(encoding="utf-8")
+    assert failures.startswith("=== THOROUGH=1 pytest --hypothesis-seed=7 test_killed.py::test_fails\n")
+    assert "assert (1 + 1) == 3" in failures
+    assert Path("results/durations.txt").read_text(encoding="utf-8").endswith(" s  test_killed.py::test_fails\n")
