@@ -17,6 +17,7 @@ from raftimpl.node.driver.interfaces import Receiver
 from raftimpl.node.records import Member
 from raftimpl.node.replica import Replica, from_snapshot
 from raftimpl.node.storage.data_dir import DataDir
+from raftimpl.node.transport.dialer import AppliedClusterId
 from raftimpl.node.transport.protocol import Handshake, PeerError
 from raftimpl.node.transport.tcp import TcpTransport
 from raftimpl.server.backend import NodeBackend
@@ -255,7 +256,7 @@ class MixesClusters(TcpTransport):
     def start(self, driver: Receiver) -> None:
         super().start(driver)
         dialer: Any = self._dialer
-        dialer.applied_cluster_id = lambda: None
+        dialer.applied_cluster_id = lambda: AppliedClusterId(None, driver.replica.awaits_cluster_id)
         trusting = partial(dialer._require_accepted, is_verified=True)
         dialer._require_accepted = lambda handshake, answer, is_verified: trusting(handshake, answer)
 

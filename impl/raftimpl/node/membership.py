@@ -8,13 +8,14 @@ if that is still the latest one (`is_current`). So concurrent operators cannot c
 alone, and a delayed request cannot undo a later one.
 """
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from raftimpl.core.types import Configuration, JointChange, Log, MalformedInputError, Membership, ServerState
+from raftimpl.core.raft import Raft
+from raftimpl.core.types import Configuration, JointChange, Log, MalformedInputError, Membership, Role, ServerState
 from raftimpl.node.errors import Reason, RequestRefusedError
 from raftimpl.node.records import Member, MemberChange, VotersChange, decode_member_change
 from raftimpl.node.replica import Replica
@@ -211,14 +212,27 @@ def is_current(change: MemberChange | VotersChange, replica: Replica, log: Log) 
     return is_applied and change.last_change == replica.last_change
 
 
-def outruns_joiner(view: MembershipView, before: ServerState, now: ServerState) -> bool:
+def has_lagging_learner(view: MembershipView, before: ServerState, now: ServerState) -> bool:
     """Return whether a future voter receives entries, but is more than an election timeout behind.
 
-    `before` and `now` are states of the leader, that time apart. The leader must then append fewer entries: under
-    steady writes, a distant learner would never catch up.
+    `before` and `now` are states of the leader, that time apart. A learner that receives nothing does not count:
+    fewer writes would not help it.
     """
     return any(
         earlier < later < before.commit_index
         for number, (earlier, later) in enumerate(zip(before.match_index, now.match_index, strict=False))
         if number in view.configuration.learners & view.members.keys() and not view.members[number].is_learner
     )
+
+
+def needless_guests(
+    raft: Raft, state: ServerState, guests: Collection[int], has_answered: Callable[[int], bool]
+) -> list[int]:
+    """Return the guests to forget, now that there is a leader: all but those without which there would be none."""
+    needless = set(guests) - {state.leader_id}
+    if state.role is Role.LEADER:
+        others = (peer for peer in raft.peers(state) if peer not in needless)
+        answering = [peer for peer in others if state.match_index[peer] and has_answered(peer)]
+        if not raft.is_quorum(state, {state.id, *answering}):
+            needless -= raft.configuration(state).all_voters
+    return sorted(needless)

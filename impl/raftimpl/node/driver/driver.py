@@ -10,7 +10,6 @@ It stops if an invariant is broken, or the disk or the state machine fails: `run
 """
 
 import asyncio
-from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from random import Random
@@ -22,8 +21,11 @@ from raftimpl.codec import ENCODER
 from raftimpl.core import types as core
 from raftimpl.core.checks import require_invariants
 from raftimpl.core.raft import Raft
+from raftimpl.node.driver.inbox import Inbox
 from raftimpl.node.driver.interfaces import Disk, Transport
-from raftimpl.node.driver.message_checks import bytes_in, is_useful
+from raftimpl.node.driver.message_checks import is_useful
+from raftimpl.node.driver.pacing import BatchRetry, BatchTimer, CatchUpThrottle
+from raftimpl.node.driver.pending_changes import PendingChanges, change_in, request_for
 from raftimpl.node.driver.pending_requests import PendingReads, PendingWrites, first_read_id
 from raftimpl.node.driver.recorder import Recorder
 from raftimpl.node.driver.snapshotter import Snapshotter, load_replica, replica_from_disk
@@ -39,24 +41,14 @@ from raftimpl.node.errors import (
 )
 from raftimpl.node.limits import Limits, Timing
 from raftimpl.node.machine import CommandEncoder
-from raftimpl.node.membership import MembershipView, Proposal, is_current, membership_view_of, outruns_joiner
-from raftimpl.node.records import (
-    ClusterId,
-    Member,
-    MemberChange,
-    VotersChange,
-    decode_member_change,
-    decode_voters_change,
-)
+from raftimpl.node.membership import MembershipView, Proposal, is_current, membership_view_of, needless_guests
+from raftimpl.node.records import ClusterId, Member
 from raftimpl.node.replica import NO_BATCH, NewMachine, Replica
 from raftimpl.node.request_ids import valid_request_id
 from raftimpl.steps import Steps
 
 RECONNECT_ELECTION_TIMEOUTS = 2
 """For this time, a leader still keeps the entries for a follower whose connection has ended."""
-
-MIN_WAIT_S = 0.0001
-"""A timer without any delay could fire again and again before it is due by the clock."""
 
 REMOVED = (
     "this server was removed from the cluster, by a membership change or by a forced new cluster at another server."
@@ -93,54 +85,56 @@ class Driver:
         members: Iterable[Member] = (),
     ) -> None:
         loop = asyncio.get_running_loop()
+        self._loop = loop  # nothing here has a lock, so `require_running` refuses calls from other loops
         self.raft = raft
         self.disk = disk
         self.transport = transport
-        # Raft may forget the commit index, but clients would then see old data until there is a leader.
-        started = raft.start(server, disk.durable)
-        self.state = replace(started, commit_index=max(started.commit_index, disk.commit_index or 0))
-        self.new_machine = new_machine
-        self.replica = replica_from_disk(disk, self.state.commit_index, new_machine)
-        self.random = random or Random()
-        self.leader_changes = 0
-        self.answer: Callable[[int], float | None] = lambda _: None  # see `Node.set_hooks`
-        self.on_sync: Callable[[float], None] = lambda _: None
+        self.new_machine = new_machine  # a snapshot is loaded into a new machine, while the old one serves reads
         self.timing = timing
         self.limits = limits
-        self._loop = loop
-        self._recorder = recorder
-        self._clock = 0  # logical: see `raftimpl.node.driver.recorder`
-        self._inbox: deque[tuple[core.Input, int]] = deque()  # each input with its sender's logical clock
-        self._inbox_bytes = 0
-        self._wakeup = asyncio.Event()
-        self._changed = asyncio.Event()
-        self.is_stopping = False
-        self._failure: Exception | None = None
+        self.random = random or Random()  # the source of timeouts and ids, so that a simulation can repeat them
+
+        # Raft may forget the commit index, but clients would then see old data until there is a leader.
+        started = raft.start(server, disk.durable)
+        commit_index = max(started.commit_index, disk.commit_index or 0)
+        self.state = replace(started, commit_index=commit_index)  # within a round, it is ahead of the disk
+        self.replica = replica_from_disk(disk, commit_index, new_machine)  # applied_index <= state.commit_index
+        self._recorded_members = tuple(members)  # the replica has only the members that a change has touched
+        configuration = self.state.log.configuration_at(commit_index) or raft.first_configuration
+        self.membership_view = self._view_of(configuration)  # renewed whenever a change is appended or applied
+
+        # A round
+        self._inbox = Inbox(limits)
+        self._wakeup = asyncio.Event()  # set whenever another round may have work
         self._outputs: list[core.Output] = []  # of this round; they wait for its fsync
-        last_batch = self.replica.sessions.get(server, NO_BATCH)
-        self._writes = PendingWrites(loop, server, disk.incarnation, last_batch, limits, timing)
-        self._commands = CommandEncoder(self.replica.stepped.command_type)
-        self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
         self._timers = Timers(loop, timing, raft, self.state, self.random, self.enqueue, self.tick, self.fail)
+        self.is_stopping = False  # once true, it stays so: a restart makes a new driver
+        self._failure: Exception | None = None  # the first one, because later ones may only be its effects
+
+        # The requests of this server's clients
+        last_batch = self.replica.sessions.get(server, NO_BATCH)
+        self._commands = CommandEncoder(self.replica.stepped.command_type)  # an invalid command must not reach the log
+        self._writes = PendingWrites(loop, server, disk.incarnation, last_batch, limits, timing)
+        self._reads = PendingReads(loop, first_read_id(server, disk.incarnation), timing, limits)
+        self._changes = PendingChanges()
+        self._batch_timer = BatchTimer(loop, self._wakeup.set)
+        self._retry = BatchRetry(loop, timing)
+        self._throttle = CatchUpThrottle(loop, timing, self.state)  # slows writes while a learner falls behind
+        self._transferring = False  # within `move_leader`: the log must not grow while the target catches up
+
+        # The state machine
+        self._applying = WorkQueue(loop, timing, self.fail)  # entries, snapshots and reads, in the order of the outputs
+        self._collecting_garbage = WorkQueue(loop, timing, self.fail)  # separate, so that no entry waits for it
         self._snapshotter = Snapshotter(disk, limits, self.state.log.snapshot)
-        self._transferring = False
-        self._postponed: list[tuple[core.Input, int]] = []  # forwarded writes, while `_holds_writes`
-        self._loaded_replicas: dict[bytes, Replica] = {}  # of received snapshots, by name
-        self._proposed_at = 0.0
-        self._repeats_batches = False
-        self._batch_timer: asyncio.TimerHandle | None = None
-        self._applying = WorkQueue(loop, timing, self.fail)
-        self._collecting_garbage = WorkQueue(loop, timing, self.fail)
-        self._recorded_members = tuple(members)
-        configuration = self.state.log.configuration_at(self.state.commit_index) or raft.first_configuration
-        self.membership_view: MembershipView = membership_view_of(
-            server, self._recorded_members, configuration, self.replica, self.state.log
-        )
-        self._member_changes: dict[core.ClientRequest, asyncio.Future[bool]] = {}
-        self._sampled_at = loop.time()
-        self._sampled_state = self.state
-        self._outruns_joiner = False
-        self._waits_for_tick = False  # while it outruns a joiner, a leader appends new entries only once a tick
+        self._loaded_replicas: dict[bytes, Replica] = {}  # of snapshots in the inbox, by name: saves a second load
+
+        # Observers
+        self._changed = asyncio.Event()  # never left set: it wakes only those who wait already
+        self.leader_changes = 0  # since the start; a leader that this server never heard of does not count
+        self.answer: Callable[[int], float | None] = lambda _: None  # both hooks: see `Node.set_hooks`
+        self.on_sync: Callable[[float], None] = lambda _: None
+        self._recorder = recorder
+        self._clock = 0  # Lamport's; it advances only with a recorder, which orders the trace by it
 
     # For clients
 
@@ -195,17 +189,12 @@ class Driver:
         OutcomeUnknownError. The caller limits the time.
         """
         request = request_for(proposal, self.replica.last_change, self.random.getrandbits(63))
-        outcome: asyncio.Future[bool] = self._loop.create_future()
-        self._member_changes[request] = outcome
-        try:
+        with self._changes.awaiting(request) as outcome:
             while not (outcome.done() or self.is_stopping):
-                self.enqueue(request)
+                self.enqueue(request)  # again after a timeout: the leader drops a second copy as stale
                 await asyncio.wait([outcome], timeout=self.timing.election_timeout)
-        finally:
-            del self._member_changes[request]
-        if request.change in [
-            core.Change(each, core.Membership.REMOVED) for each in self.membership_view.configuration.removed
-        ]:
+        removed = self.membership_view.configuration.removed
+        if request.change in [core.Change(each, core.Membership.REMOVED) for each in removed]:
             return True  # a follower never gets the entry that removes it: see `on_removed`
         if outcome.cancelled() or not outcome.done():
             raise OutcomeUnknownError(Reason.STOPPED if self.is_stopping else Reason.TIMED_OUT)
@@ -236,17 +225,13 @@ class Driver:
 
     def enqueue(self, input: core.Input, clock: int = 0) -> None:
         """Queue an input for the core. For a message, `clock` is the sender's logical clock."""
-        self._inbox.append((input, clock))
+        self._inbox.add(input, clock)
         self._wakeup.set()
 
     @property
     def has_capacity(self) -> bool:
         """Whether to receive more messages now. Otherwise they wait in the connections."""
-        return (
-            len(self._inbox) < self.limits.inputs
-            and self._inbox_bytes < self.limits.input_bytes
-            and len(self._applying) < self.limits.unapplied_rounds
-        )
+        return self._inbox.has_capacity and len(self._applying) < self.limits.unapplied_rounds
 
     @property
     def is_leaderless(self) -> bool:
@@ -263,7 +248,6 @@ class Driver:
 
         The snapshot of an InstallSnapshot message is already on disk; `replica` is its content, if already loaded.
         """
-        self._inbox_bytes += bytes_in(message)
         self._timers.on_received(sender, message)
         self.enqueue(core.Receive(sender, message, self._timers.hears_leader), clock)
         if replica is not None and isinstance(message, core.InstallSnapshot):
@@ -324,7 +308,7 @@ class Driver:
             self._timers.stop()
             self._applying.stop()
             self._collecting_garbage.stop()
-            self._abandon_member_changes()
+            self._changes.abandon()
             self.disk.stop_waiting()
             await self._snapshotter.finish()
             for waiting in (self._writes, self._reads):
@@ -340,9 +324,9 @@ class Driver:
         if has_new_leader:
             self._on_new_leader()
         self._propose_client_requests()
-        self._waits_for_tick = self._outruns_joiner
+        self._throttle.on_round()
         if self._recorder:
-            self._recorder.flush()
+            self._recorder.flush()  # before the fsync, so that the trace has every step that others can see
         if self.disk.records != records:
             began = self._loop.time()
             await self.disk.sync()
@@ -358,7 +342,7 @@ class Driver:
             self._notify()
         if compaction := self._snapshotter.next_compaction(self.state, self.replica, self._is_needed_by_follower):
             self.enqueue(compaction)
-        if not self._inbox:
+        if not self._inbox:  # the core has ignored the snapshots that are left
             self._loaded_replicas.clear()
 
     async def _record_commit(self) -> None:
@@ -368,7 +352,7 @@ class Driver:
             await self.disk.sync_commit_now()
 
     def _on_new_leader(self) -> None:
-        self._repeats_batches = True
+        self._retry.on_new_leader()
         self._reads.request_again()
         if self.is_leader and self.replica.awaits_cluster_id:  # before any follower can forward a batch
             self._step(core.ClientRequest(ENCODER.encode(ClusterId(self.random.randrange(1, 2**64)))))
@@ -382,28 +366,24 @@ class Driver:
         )
 
     def _step_inbox(self) -> None:
-        for _ in range(min(len(self._inbox), self.limits.inputs)):
-            input, clock = self._inbox.popleft()
-            if isinstance(input, core.HeartbeatTimeout):
+        for input, clock in self._inbox.take_round():
+            if isinstance(input, core.HeartbeatTimeout):  # completed only now: a transfer may end while it is queued
                 input = core.HeartbeatTimeout(self.transport.snapshots_in_flight())
             is_write = isinstance(input, core.Receive) and isinstance(input.message, core.ForwardedRequest)
-            if not (is_write and self._holds_writes):
+            if is_write and self._holds_writes:
+                self._inbox.postpone(input, clock)
+            else:
                 self._step(input, clock)
-            elif len(self._postponed) < self.limits.inputs:  # beyond it, drop: senders retry
-                self._postponed.append((input, clock))
         if self._inbox:
             self._wakeup.set()
-        else:
-            self._inbox_bytes = 0
 
     def _step(self, input: core.Input, clock: int = 0) -> None:
         """Pass an input to the core. Refusing a message equals losing it, which Raft allows."""
         before = self.state
         try:
-            is_useless = isinstance(input, core.Receive) and not is_useful(
-                before, input, clock, self._reads, self.replica
-            )
-            if is_useless or self._is_stale_change(input) or self._is_stale_transfer(input):
+            if isinstance(input, core.Receive) and not is_useful(before, input, clock, self._reads, self.replica):
+                return
+            if self._is_stale_change(input) or self._is_stale_transfer(input):
                 return
             step = self.raft.step(before, input)
             self.require(before, step)
@@ -436,29 +416,24 @@ class Driver:
         )
 
     def _is_stale_change(self, input: core.Input) -> bool:
-        request = input.message if isinstance(input, core.Receive) else input
-        if isinstance(request, core.ClientRequest | core.ForwardedRequest) and request.change:
-            decode = decode_member_change if isinstance(request.change, core.Change) else decode_voters_change
-            return self.is_leader and not is_current(decode(request.command or b""), self.replica, self.state.log)
-        return False
+        change = change_in(input) if self.is_leader else None  # only the leader's log tells whether it is current
+        return change is not None and not is_current(change, self.replica, self.state.log)
 
     @property
     def _holds_writes(self) -> bool:
         """Whether new entries wait, so that another server can catch up. Batches grow meanwhile."""
-        return self._transferring or self._waits_for_tick
+        return self._transferring or self._throttle.holds_writes
 
     def _resume_writes(self) -> None:
-        self._waits_for_tick = False
-        self._inbox.extend(self._postponed)
-        self._postponed.clear()
+        self._throttle.release()
+        self._inbox.resume()
         self._wakeup.set()
 
     def _propose_client_requests(self) -> None:
         """Propose the next batch of writes and send the next ReadIndex request, if the leader is known."""
         if self.state.leader_id is None or self._transferring:
             return
-        if self._repeats_batches:
-            self._repeats_batches = False
+        if self._retry.take():
             self._propose_again()
         if not self._holds_writes:
             self._propose_next_batch()
@@ -470,13 +445,7 @@ class Driver:
         content = self._writes.next_batch()
         if content is not None:
             self._propose(content)
-        due = self._writes.next_batch_at
-        if due is not None and self._batch_timer is None:
-            self._batch_timer = self._loop.call_later(max(MIN_WAIT_S, due - self._loop.time()), self._on_batch_due)
-
-    def _on_batch_due(self) -> None:
-        self._batch_timer = None
-        self._wakeup.set()
+        self._batch_timer.set(self._writes.next_batch_at)
 
     def _propose_again(self) -> None:
         """Propose the pending batches again, because they may have been lost. Each is applied only once."""
@@ -484,7 +453,7 @@ class Driver:
             self._propose(content)
 
     def _propose(self, content: bytes) -> None:
-        self._proposed_at = self._loop.time()
+        self._retry.on_proposed()
         self._step(core.ClientRequest(content))
 
     # Outputs
@@ -492,7 +461,7 @@ class Driver:
     def _execute_outputs(self) -> None:
         outputs = self._outputs
         self._outputs = []
-        jobs: list[Steps[None]] = []
+        jobs: list[Steps[None]] = []  # in one queue, so that no read overtakes the entries that it must see
         for output in outputs:
             match output:
                 case core.Send(to, message):
@@ -530,7 +499,7 @@ class Driver:
 
     def _restore(self, snapshot: core.Snapshot, replica: Replica) -> Steps[None]:
         if replica.last_change != self.replica.last_change:
-            self._abandon_member_changes()  # the snapshot does not tell whose changes it contains
+            self._changes.abandon()  # the snapshot does not tell whose changes it contains
         self.replica = replica
         self._snapshotter.on_restored(snapshot)
         self._writes.on_restored(replica.sessions.get(self.state.id, NO_BATCH))
@@ -541,29 +510,21 @@ class Driver:
         """Apply a committed entry, and answer the clients of this server whose writes it contains."""
         command = output.entry.command
         configuration = output.entry.configuration
-        is_own = self._writes.is_proposed(command)
+        is_own = self._writes.is_proposed(command)  # otherwise no client waits here, and the machine may skip reads
         yield
         applied = yield from self.replica.apply_in_steps(output.index, command, is_own, configuration)
         if configuration is not None:
-            self._on_members_changed(command, configuration)
+            self._changes.on_applied(command)
+            self._update_membership_view(configuration)
         self._snapshotter.on_applied(output.entry, self.replica)
         if applied is not None:
             self._writes.on_applied(applied, command)
 
-    def _on_members_changed(self, command: bytes | None, configuration: core.Configuration) -> None:
-        for proposed, outcome in self._member_changes.items():
-            if not outcome.done():
-                outcome.set_result(proposed.command == command)
-        self._update_membership_view(configuration)
-
-    def _abandon_member_changes(self) -> None:
-        for outcome in self._member_changes.values():
-            outcome.cancel()
+    def _view_of(self, configuration: core.Configuration) -> MembershipView:
+        return membership_view_of(self.state.id, self._recorded_members, configuration, self.replica, self.state.log)
 
     def _update_membership_view(self, configuration: core.Configuration) -> None:
-        self.membership_view = membership_view_of(
-            self.state.id, self._recorded_members, configuration, self.replica, self.state.log
-        )
+        self.membership_view = self._view_of(configuration)
         self.transport.set_membership_view(self.membership_view)
         if self.state.id in configuration.removed:
             self.fail(RemovedError(REMOVED))
@@ -580,30 +541,8 @@ class Driver:
         self._reads.expire()
         self.disk.sync_commit()
         if self.transport.guests and self.state.leader_id is not None and self._timers.hears_leader:
-            self._forget_guests()
-        is_late = self._loop.time() - self._proposed_at > self.timing.election_timeout
-        if is_late and not self.is_leader:
-            self._repeats_batches = True
-        if self._loop.time() - self._sampled_at >= self.timing.election_timeout:
-            self._outruns_joiner = outruns_joiner(self.membership_view, self._sampled_state, self.state)
-            self._sampled_state = self.state
-            self._sampled_at = self._loop.time()
+            for guest in needless_guests(self.raft, self.state, self.transport.guests, self._timers.has_answered):
+                self.transport.forget_guest(guest)
+        self._retry.on_tick(self.is_leader)
+        self._throttle.on_tick(self.membership_view, self.state)
         self._resume_writes()
-
-    def _forget_guests(self) -> None:
-        """End an emergency, now that there is a leader. Keep only the guests without which there would be none."""
-        guests = set(self.transport.guests) - {self.state.leader_id}
-        if self.is_leader:
-            others = (peer for peer in self.raft.peers(self.state) if peer not in guests)
-            answering = [peer for peer in others if self.state.match_index[peer] and self._timers.has_answered(peer)]
-            if not self.raft.is_quorum(self.state, {self.state.id, *answering}):
-                guests -= self.raft.configuration(self.state).all_voters
-        for guest in sorted(guests):
-            self.transport.forget_guest(guest)
-
-
-def request_for(proposal: Proposal | core.JointChange, last_change: int, token: int) -> core.ClientRequest:
-    if isinstance(proposal, core.JointChange):
-        return core.ClientRequest(ENCODER.encode(VotersChange(last_change, token)), proposal)
-    change = core.Change(proposal.member.number, proposal.to)
-    return core.ClientRequest(ENCODER.encode(MemberChange(proposal.member, last_change, token)), change)

@@ -76,13 +76,3 @@ def is_useful(state: core.ServerState, input: core.Receive, clock: int, reads: P
             return reads.has_sent(request_id) and not is_known
         case _:
             return True
-
-
-def bytes_in(message: core.Message) -> int:
-    match message:
-        case core.AppendEntries(entries=entries):
-            return sum(len(entry.command or b"") for entry in entries)
-        case core.ForwardedRequest(command=command):
-            return len(command or b"")
-        case _:
-            return 0

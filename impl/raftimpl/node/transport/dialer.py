@@ -6,7 +6,7 @@ import ssl
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from random import Random, SystemRandom
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
@@ -56,6 +56,13 @@ def detect_broken_network(writer: asyncio.StreamWriter) -> None:
         connection.setsockopt(*option)
 
 
+class AppliedClusterId(NamedTuple):
+    """The unique id in a server's replica. Without one, it `is_awaited`, or an earlier version began the cluster."""
+
+    id: int | None = None
+    is_awaited: bool = True
+
+
 class Dialer:
     """Connects the server with the identity `own` to the contacts in its membership view, and to guests.
 
@@ -96,13 +103,13 @@ class Dialer:
         self.removed: Callable[[], None] = lambda: None
         self.fail: Callable[[Exception], None] = lambda _: None
         """Stops this server after an error of its data directory."""
-        self.applied_cluster_id: Callable[[], int | None] = lambda: None
-        self.awaits_id: Callable[[], bool] = lambda: True
+        self.applied_cluster_id: Callable[[], AppliedClusterId] = AppliedClusterId
+        """A function, because the id is applied after the start, and a snapshot replaces the replica."""
 
     @property
     def own(self) -> Members:
         """The identity of this server, with the unique id of its cluster if it knows that by now."""
-        return replace(self._own, unique_id=self._own.unique_id or self.applied_cluster_id())
+        return replace(self._own, unique_id=self._own.unique_id or self.applied_cluster_id().id)
 
     def set_membership_view(self, view: MembershipView) -> None:
         """Use the contacts in a membership view. A guest whose URL is in it is no guest any more."""
@@ -162,7 +169,7 @@ class Dialer:
             token=token,
             member=self._me,
             unique_id=self.own.unique_id,
-            awaits_id=self.awaits_id(),
+            awaits_id=self.applied_cluster_id().is_awaited,
             challenge=proof.challenge if proof else None,
             **purpose,
         )

@@ -38,6 +38,7 @@ from raftimpl.node.transport import admission, protocol
 from raftimpl.node.transport.dialer import (
     MAX_RETRY_DELAY_S,
     MIN_RETRY_DELAY_S,
+    AppliedClusterId,
     Dialer,
     Link,
     detect_broken_network,
@@ -162,8 +163,9 @@ class TcpTransport:
         self._dialer.distrusted = driver.distrusted
         self._dialer.removed = driver.on_removed
         self._dialer.fail = driver.fail
-        self._dialer.applied_cluster_id = lambda: driver.replica.cluster_id
-        self._dialer.awaits_id = lambda: driver.replica.awaits_cluster_id
+        self._dialer.applied_cluster_id = lambda: AppliedClusterId(
+            driver.replica.cluster_id, driver.replica.awaits_cluster_id
+        )
         self._acceptor.start()
 
     def set_membership_view(self, view: MembershipView) -> None:
@@ -375,7 +377,7 @@ class TcpTransport:
                 " they belong to different clusters, or one has lost votes or entries"
             )
         if self._directory.epoch_of(handshake.sender) is None:  # otherwise, the sender's epochs will tell
-            admission.require_same_kind_of_id(handshake, own, self._dialer.awaits_id())
+            admission.require_same_kind_of_id(handshake, own, self._dialer.applied_cluster_id().is_awaited)
 
     def _seen_servers(self) -> frozenset[int]:
         return self._directory.seen_peers.union(self.driver.replica.sessions)
