@@ -3,7 +3,8 @@
 Functions, arguments and results are pickled, so tasks get bounds and names, not systems. Each task carries a hash of
 the caller's code, and a worker with other code refuses it: its result would be about another program.
 
-`Tasks` runs them in this process, `LocalTasks` in child processes, and `RayTasks` on a cluster.
+`Tasks` runs them in this process, `LocalTasks` in child processes, and `RayTasks` on a cluster. Code with independent
+tasks takes a `Tasks`, and has no second path for one process. `tasks_on` makes one from --workers and --ray.
 """
 
 import hashlib
@@ -18,20 +19,24 @@ import traceback
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor, as_completed
-from contextlib import contextmanager, redirect_stdout
+from contextlib import closing, contextmanager, redirect_stdout, suppress
 from functools import cache
 from importlib import import_module
 from importlib.util import find_spec
-from itertools import islice
+from itertools import chain, islice
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Any, NamedTuple, TypeVar
 
+from raftproof.budget import available_cores
 from raftproof.errors import RaftproofError, UsageError, missing_extra, unexpected_exit
 
 T = TypeVar("T")
 R = TypeVar("R")
 
 PACKAGES = ("raftspec", "raftimpl", "raftproof")
+
+MAX_WORKERS = 1_000
 
 MAX_RETRIES = 3
 """How often the task of a worker that died is repeated."""
@@ -76,7 +81,8 @@ class RemoteTasks(Tasks):
     def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
         raise NotImplementedError
 
-    def _cancel_all(self) -> None:
+    def close(self) -> None:
+        """Cancel all tasks. New ones may be submitted afterwards."""
         raise NotImplementedError
 
     def map(self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
@@ -87,7 +93,7 @@ class RemoteTasks(Tasks):
                 yield result_of(waiting.popleft())
                 waiting.extend(islice(futures, 1))
         finally:
-            self._cancel_all()
+            self.close()
 
     def completed(self, function: Callable[[T], R], items: Iterable[T], width: int) -> Iterator[tuple[T, R | None]]:
         futures = ((self._submit(function, item, in_new_process=True), item) for item in items)
@@ -102,7 +108,7 @@ class RemoteTasks(Tasks):
                 yield running.pop(future), result
                 running.update(islice(futures, 1))
         finally:
-            self._cancel_all()
+            self.close()
 
 
 def result_of(future: Future[TaskOutcome]) -> Any:
@@ -150,53 +156,127 @@ def digest_of(files: Iterable[Path]) -> str:
 
 
 class LocalTasks(RemoteTasks):
-    """A process for each task. Unlike those of multiprocessing, it ends with this process, even after kill -9.
+    """Tasks in `width` child processes."""
+
+    def __init__(self, width: int) -> None:
+        self.width = width
+        self._pool: WorkerPool | None = None
+
+    def map(self, function: Callable[[T], R], items: Iterable[T], in_new_process: bool = False) -> Iterator[R]:
+        if in_new_process:
+            return super().map(function, items, in_new_process)
+        remaining = iter(items)
+        first = list(islice(remaining, 2))
+        if self.width == 1 or len(first) == 1:  # nothing could run in parallel, and a worker takes time to start
+            return map(function, chain(first, remaining))
+        return super().map(function, chain(first, remaining))
+
+    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
+        self._pool = self._pool or WorkerPool(self.width)
+        return self._pool.submit(pickle.dumps((source_digest, source_digest(), function, item)), in_new_process)
+
+    def close(self) -> None:
+        if self._pool:
+            self._pool.close()
+            self._pool = None
+
+
+class WorkerPool:
+    """Child processes that execute tasks. Unlike those of multiprocessing, they end with this one, even after kill -9.
 
     That works by a *lifeline*: a pipe to which nobody writes. Only this process has its writing end, and each worker
     waits for the end of the file. Closing the pipe also cancels all tasks.
     """
 
     def __init__(self, width: int) -> None:
-        self.width = width
-        self._open()
-
-    def _open(self) -> None:
-        self._threads = ThreadPoolExecutor(self.width)
+        # A cancelled worker ends at once, and cannot delete its temporary files. So they are all in this folder.
+        self._temporary = TemporaryDirectory(prefix="raftproof-workers-", ignore_cleanup_errors=True)
+        self._threads = ThreadPoolExecutor(width)
         self._lifeline_reader, self._lifeline_writer = os.pipe()
+        # Workers are reused, because importing raftproof takes longer than many tasks.
+        self._idle: list[subprocess.Popen[bytes]] = []
 
-    def _submit(self, function: Callable[[T], R], item: T, in_new_process: bool) -> Future[TaskOutcome]:
-        return self._threads.submit(self._run, pickle.dumps((source_digest, source_digest(), function, item)))
+    def submit(self, task: bytes, in_new_process: bool) -> Future[TaskOutcome]:
+        return self._threads.submit(self._run, task, in_new_process)
 
-    def _run(self, task: bytes) -> Any:
-        lifeline = self._lifeline_reader
-        command = [sys.executable, "-P", "-c", f"from {__name__} import work; work({lifeline})"]
-        environment = os.environ | {"PYTHONPATH": os.pathsep.join(sys.path)}
+    def _run(self, task: bytes, in_new_process: bool) -> Any:
         for _ in range(1 + MAX_RETRIES):
-            done = subprocess.run(
-                command, input=task, stdout=subprocess.PIPE, env=environment, pass_fds=[lifeline], process_group=0
-            )
-            if not done.returncode:
-                return pickle.loads(done.stdout)
-        raise WorkerLostError(f"the process ended with status {done.returncode}")
+            worker = self._new_worker() if in_new_process else self._any_worker()
+            outcome = exchange(worker, task)
+            if outcome is None or in_new_process:
+                stop(worker)
+            else:
+                self._idle.append(worker)
+            if outcome is not None:
+                return pickle.loads(outcome)
+            if worker.returncode == 0:  # it was cancelled
+                break
+        raise WorkerLostError(f"the process ended with status {worker.returncode}")
 
-    def _cancel_all(self) -> None:
+    def _any_worker(self) -> subprocess.Popen[bytes]:
+        try:
+            return self._idle.pop()
+        except IndexError:
+            return self._new_worker()
+
+    def _new_worker(self) -> subprocess.Popen[bytes]:
+        lifeline = self._lifeline_reader
+        return subprocess.Popen(
+            [sys.executable, "-P", "-c", f"from {__name__} import work; work({lifeline})"],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            env=os.environ | {"PYTHONPATH": os.pathsep.join(sys.path), "TMPDIR": self._temporary.name},
+            pass_fds=[lifeline],
+            process_group=0,  # Ctrl-C reaches only this process, which reports the results so far
+        )
+
+    def close(self) -> None:
         os.close(self._lifeline_writer)
         self._threads.shutdown(cancel_futures=True)
         os.close(self._lifeline_reader)
-        self._open()
+        for worker in self._idle:
+            stop(worker)
+        self._temporary.cleanup()
+
+
+def exchange(worker: subprocess.Popen[bytes], task: bytes) -> bytes | None:
+    """Send a pickled task to a worker; return its pickled outcome, or None if the worker ends before that."""
+    assert worker.stdin
+    assert worker.stdout
+    try:
+        worker.stdin.write(task)
+        worker.stdin.flush()
+        outcome: bytes = pickle.load(worker.stdout)
+    except (BrokenPipeError, EOFError, pickle.UnpicklingError):
+        return None
+    return outcome
+
+
+def stop(worker: subprocess.Popen[bytes]) -> None:
+    """Tell a worker that no task follows, and wait until it has ended."""
+    assert worker.stdin
+    assert worker.stdout
+    with suppress(BrokenPipeError):
+        worker.stdin.close()
+    worker.stdout.close()
+    worker.wait()
 
 
 def work(lifeline: int) -> None:
-    """Execute the task on stdin, and write its result to stdout. Stop when the pipe `lifeline` is closed."""
+    """Execute the tasks on stdin, and write their outcomes to stdout. Stop when the pipe `lifeline` is closed."""
 
     def exit_with_parent() -> None:
         os.read(lifeline, 1)
         os._exit(0)
 
     threading.Thread(target=exit_with_parent, daemon=True).start()
-    with open(os.dup(1), "wb") as results:
-        os.dup2(2, 1)  # a model may print
-        pickle.dump(call(*pickle.load(sys.stdin.buffer)), results)
+    with open(os.dup(0), "rb") as tasks, open(os.dup(1), "wb") as outcomes:
+        os.dup2(os.open(os.devnull, os.O_RDONLY), 0)  # a model may read or print
+        os.dup2(2, 1)
+        while tasks.peek(1):
+            # Pickled twice: the parent reads the outcome to its end, even if it then cannot load it.
+            pickle.dump(pickle.dumps(call(*pickle.load(tasks))), outcomes)
+            outcomes.flush()
     os._exit(0)  # freeing gigabytes of small objects would take long
 
 
@@ -221,7 +301,7 @@ class RayTasks(RemoteTasks):
         future.add_done_callback(lambda _: self._running.discard(task))
         return future
 
-    def _cancel_all(self) -> None:
+    def close(self) -> None:
         if not self._ray.is_initialized():
             return
         for task in list(self._running):
@@ -229,14 +309,21 @@ class RayTasks(RemoteTasks):
 
 
 @contextmanager
-def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> Iterator[Tasks]:
-    """Connect to Ray: an address, "auto", or "local[:WORKERS]" for a new cluster. None is this process.
+def tasks_on(
+    workers: int | None = None, address: str | None = None, code: Callable[[], str] = source_digest
+) -> Iterator[Tasks]:
+    """Yield the tasks for the options --workers and --ray. By default, there is a worker for each core.
 
-    `code` must return the same hash on all workers. Raises UsageError if Ray is not installed, or does not answer.
+    The address of Ray is HOST:PORT, "auto", or "local[:WORKERS]" for a new cluster. `code` must return the same hash on
+    all its machines. Raises UsageError for invalid options, or if Ray is not installed or does not answer.
     """
+    require_valid_workers(workers)
     if address is None:
-        yield Tasks()
+        with closing(LocalTasks(workers or available_cores())) as tasks:
+            yield tasks
         return
+    if workers:
+        raise UsageError("--workers cannot be combined with --ray: give --ray local:WORKERS")
     options: dict[str, Any] = {"address": address}
     local = re.fullmatch(r"local(?::(?P<workers>[1-9]\d{0,2}))?", address)
     if local:
@@ -257,6 +344,11 @@ def tasks_on(address: str | None, code: Callable[[], str] = source_digest) -> It
             yield RayTasks(ray, code, shares_memory=bool(local))
     finally:
         ray.shutdown()
+
+
+def require_valid_workers(workers: int | None) -> None:
+    if workers is not None and not 1 <= workers <= MAX_WORKERS:
+        raise UsageError(f"invalid --workers {workers}: expected 1 to {MAX_WORKERS}")
 
 
 def require_reachable(address: str) -> None:

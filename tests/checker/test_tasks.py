@@ -2,6 +2,9 @@
 
 import os
 import sys
+import tempfile
+import time
+from pathlib import Path
 
 import pytest
 
@@ -15,6 +18,48 @@ def test_a_worker_refuses_other_code() -> None:
 
 def test_a_worker_that_always_dies_has_no_result() -> None:
     assert list(LocalTasks(1).completed(os._exit, [9], 1)) == [(9, None)]
+
+
+def process_id(_: int) -> int:
+    return os.getpid()
+
+
+def test_workers_are_reused_unless_a_task_needs_a_new_process() -> None:
+    reused = set(LocalTasks(2).map(process_id, range(10)))
+    assert len(reused) <= 2
+    assert os.getpid() not in reused
+    assert len(set(LocalTasks(1).map(process_id, range(2), in_new_process=True)) - {os.getpid()}) == 2
+
+
+@pytest.mark.parametrize(("width", "count"), [(1, 3), (2, 1)])
+def test_no_worker_starts_if_nothing_could_run_in_parallel(width: int, count: int) -> None:
+    assert list(LocalTasks(width).map(process_id, range(count))) == [os.getpid()] * count
+
+
+def die_once(marker: Path) -> str:
+    if not marker.exists():
+        marker.touch()
+        os._exit(9)
+    return marker.name
+
+
+def test_the_task_of_a_dead_worker_is_repeated(tmp_path: Path) -> None:
+    assert list(LocalTasks(2).map(die_once, [tmp_path / "a", tmp_path / "b"])) == ["a", "b"]
+
+
+def leave_a_folder(seconds: float) -> str:
+    folder = tempfile.mkdtemp()
+    time.sleep(seconds)
+    return folder
+
+
+def test_cancelled_workers_leave_no_temporary_files() -> None:
+    tasks = LocalTasks(2)
+    results = tasks.map(leave_a_folder, [0, 3600])
+    folder = Path(next(results))
+    assert folder.exists()
+    tasks.close()
+    assert not folder.parent.exists()
 
 
 def give_up(status: int) -> None:

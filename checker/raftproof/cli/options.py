@@ -55,6 +55,7 @@ PropertyOption = Annotated[
     SUBJECT.option("NAME", "Check only this property, such as leader-completeness (repeatable).", "--property"),
 ]
 MaxSecondsOption = Annotated[float | None, LIMITS.option("SECONDS", "Stop after this time.")]
+WorkersOption = Annotated[int | None, PARALLEL.option("N", "Use N cores of this machine. [default: all]")]
 RayOption = Annotated[
     str | None,
     PARALLEL.option("ADDRESS", "Use a Ray cluster: HOST:PORT, auto, or local[:WORKERS] for a new one on this machine."),

@@ -17,7 +17,6 @@ from raftproof.cli.check.report import result_report
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_report
 from raftproof.cli.progress import progress_on_stderr, rate
-from raftproof.errors import UsageError
 from raftproof.files import require_directory, require_writable, write_file
 from raftproof.model.files import blaming, load_model
 from raftproof.raft.rules import code_of, variant_name, variant_named, variant_text
@@ -48,6 +47,7 @@ def simulate(
     steps: Annotated[int, WALKS.option("N", "Maximum number of steps in a walk.")] = 1_000,
     walks: Annotated[int | None, WALK_COUNT] = None,
     max_seconds: o.MaxSecondsOption = None,
+    workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
@@ -90,16 +90,14 @@ def simulate(
     bounds = parse_bounds({**budgets(steps), **given})
     simulation = RaftWalks(bounds, variant, only, steps, max_seconds)
     simulation.validate(seed, walks)
-    if ray and trace:
-        raise UsageError("--trace cannot be combined with --ray")
 
     source = f"raftproof {__version__} simulate, seed {seed}{variant_text(variant)}"
     recorder = Recorder(bounds, variant_class, source) if trace else None
-    with progress_on_stderr("simulate", walk_progress) as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
-        if ray:
-            result = simulation.run_on_workers(seed, walks, tasks, progress)
-        else:
-            result = simulation.run(seed, walks, progress, recorder)
+    with (
+        progress_on_stderr("simulate", walk_progress) as progress,
+        tasks_on(workers, ray, partial(code_of, rules)) as tasks,
+    ):
+        result = simulation.run(seed, walks, tasks, progress, recorder)
     if recorder and trace:
         write_file(trace, json_lines(recorder.lines))
     print_report(result_report(result, bounds, variant, save), json)
@@ -123,5 +121,5 @@ def simulate_model(argument: str, only: list[str] | None, json: str | None, save
 def walk_progress(progress: SearchProgress) -> str:
     return (
         f"{progress.states:,} steps so far ({rate(progress.states, progress.seconds)}), "
-        f"step {progress.depth:,} of this walk, {progress.frontier:,} walks to come, {progress.seconds:.0f} s"
+        f"{progress.frontier:,} walks to come, {progress.seconds:.0f} s"
     )

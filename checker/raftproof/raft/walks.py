@@ -1,13 +1,14 @@
-"""Random walks of a cluster, in this process or on workers."""
+"""Random walks of a cluster, each as a task."""
 
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from functools import partial
-from itertools import accumulate
+from itertools import chain
 
 from raftproof.budget import Budget, SearchLimits, SearchProgress
 from raftproof.engine import Simulation, simulate
-from raftproof.engine.simulation.walks import joined, refuse_unless_valid, seed_of_walk
+from raftproof.engine.simulation.walks import INTERRUPTED, joined, refuse_unless_valid, seed_of_walk
 from raftproof.model import Property
 from raftproof.raft.bounds import Bounds
 from raftproof.raft.properties import raft_properties
@@ -39,9 +40,39 @@ class RaftWalks:
         refuse_unless_valid(self.properties(), seed, self.steps, walks)
 
     def run(
+        self, seed: int, walks: int, tasks: Tasks, progress: Callable[[SearchProgress], None], recorder: Recorder | None
+    ) -> Simulation:
+        """Run each walk as a task. They are joined in their order, so the result does not depend on the workers."""
+        budget = Budget(SearchLimits(max_seconds=self.max_seconds), progress)
+        # A task may wait for a worker, or run on another machine. So it gets a time of day, not a duration.
+        deadline = None if self.max_seconds is None else time.time() + self.max_seconds
+        walk = partial(self.walk, deadline)
+        seeds = (seed_of_walk(seed, number) for number in range(walks))
+        # Callbacks work only in this process.
+        here = [walk(next(seeds), progress, recorder)] if recorder or walks == 1 else []
+        total: Simulation | None = None
+        try:
+            for result in chain(here, tasks.map(walk, seeds)):
+                if total and result.verdict == "inconclusive" and result.limit != INTERRUPTED:
+                    total = replace(total, limit=result.limit)  # the time was up before its first step
+                else:
+                    total = joined(total, result) if total else result
+                out_of_time = budget.limit_reached(total.steps, total.changes, 0, walks - total.walks)
+                if total.limit and total.limit != INTERRUPTED:  # the walk knows only the time that was left for it
+                    total = replace(total, limit=out_of_time or total.limit)
+                if total.limit or total.verdict != "not violated":
+                    break
+        except KeyboardInterrupt:
+            if total is None:
+                raise
+            total = replace(total, verdict="inconclusive", limit=INTERRUPTED)
+        assert total is not None
+        return replace(total, seconds=budget.seconds)
+
+    def walk(
         self,
+        deadline: float | None,
         seed: int,
-        walks: int,
         progress: Callable[[SearchProgress], None] | None = None,
         recorder: Recorder | None = None,
     ) -> Simulation:
@@ -50,23 +81,11 @@ class RaftWalks:
             self.properties(),
             seed=seed,
             steps=self.steps,
-            walks=walks,
+            walks=1,
             rates=RATES,
             measure=figures,
             bounds=self.bounds.to_dict(),
-            max_seconds=self.max_seconds,
+            max_seconds=None if deadline is None else max(0.0, deadline - time.time()),
             progress=progress,
             record=recorder,
         )
-
-    def run_on_workers(
-        self, seed: int, walks: int, tasks: Tasks, progress: Callable[[SearchProgress], None]
-    ) -> Simulation:
-        """Run each walk as a task. The walks are joined in their order, so the result is that of `run`."""
-        budget = Budget(SearchLimits(max_seconds=self.max_seconds), progress)
-        seeds = (seed_of_walk(seed, number) for number in range(walks))
-        for so_far in accumulate(tasks.map(partial(self.run, walks=1), seeds), joined):
-            limit = budget.limit_reached(so_far.steps, so_far.changes, 0, walks - so_far.walks)
-            if limit or so_far.verdict != "not violated":
-                break
-        return replace(so_far, limit=so_far.limit or limit, seconds=budget.seconds)

@@ -35,6 +35,10 @@ class ServerMutant(NamedTuple):
     name: str
     broken: type[Any]
 
+    def __reduce__(self) -> tuple[Any, ...]:
+        """A worker gets the name, because a class that combines a mutant with own rules cannot be pickled."""
+        return mutant_named, (self.name,)
+
     @property
     def description(self) -> str:
         return (self.broken.__doc__ or "").splitlines()[0]

@@ -5,17 +5,17 @@ import sys
 import time
 from collections.abc import Iterator
 from dataclasses import replace
-from itertools import count, islice
+from itertools import count, islice, tee
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from raftproof.files import require_directory, temporary_directory
-from raftproof.tasks import Tasks
+from raftproof.tasks import Tasks, WorkerLostError
 from raftproof.torture.runs import TorturePlan, TortureRun, torture, with_fewest_faults
 
 
 def run_series(
-    first: TorturePlan, runs: int | None, seconds: float, keep: Path | None, workers: Tasks | None
+    first: TorturePlan, runs: int | None, seconds: float, keep: Path | None, tasks: Tasks
 ) -> Iterator[TortureRun]:
     """Yield each run as it ends.
 
@@ -24,29 +24,41 @@ def run_series(
         runs: The number of runs; None for as many as start within `seconds`.
         seconds: The time limit, if `runs` is None.
         keep: The parent of the runs' directories; None for the temporary directory of the system.
-        workers: Executes the runs; None to execute them in this process.
+        tasks: Executes the simulated runs. Runs with real processes follow one another.
     """
     started = time.monotonic()
     plans = (replace(first, seed=seed) for seed in islice(count(first.seed), runs))
-    results = workers.map(run_without_files, plans) if workers else (run_in_new_directory(plan, keep) for plan in plans)
+    if first.seconds is None:
+        results = simulated_runs(plans, keep, tasks)
+    else:
+        results = (run_in_new_directory(plan, keep) for plan in plans)
     for run in results:
-        if run.violations:
-            yield with_local_files(run, first, keep) if workers else run
-            return
         yield run
-        if runs is None and time.monotonic() - started >= seconds:
+        if run.violations or (runs is None and time.monotonic() - started >= seconds):
             return
+
+
+def simulated_runs(plans: Iterator[TorturePlan], keep: Path | None, tasks: Tasks) -> Iterator[TortureRun]:
+    """Yield the runs in order. A worker may have another disk, so a run that fails is repeated here, for its files."""
+    for_tasks, for_repeating = tee(plans)
+    results = tasks.map(run_without_files, for_tasks)
+    for plan in for_repeating:
+        try:
+            run = next(results)
+        except WorkerLostError:
+            raise
+        except Exception:
+            run_in_new_directory(plan, keep)
+            raise
+        if run.violations:
+            repeated = run_in_new_directory(plan, keep)
+            run = repeated if repeated.violations else run  # a violation counts even if it does not recur
+        yield run
 
 
 def run_without_files(plan: TorturePlan) -> TortureRun:
     with TemporaryDirectory() as directory:
         return torture(plan, Path(directory), max_violations=1)
-
-
-def with_local_files(run: TortureRun, first: TorturePlan, keep: Path | None) -> TortureRun:
-    """Repeat the run of a worker here, to get its files. If the violations do not recur, those of the worker count."""
-    repeated = run_in_new_directory(replace(first, seed=run.seed), keep)
-    return repeated if repeated.violations else run
 
 
 def run_in_new_directory(plan: TorturePlan, keep: Path | None) -> TortureRun:

@@ -489,7 +489,7 @@ def test_progress_of_a_simulation(monkeypatch: pytest.MonkeyPatch, capsys: pytes
     monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
     code, _, err = run(["simulate", "--seed", "1", "--steps", "200", "--walks", "2"], capsys)
     assert code == 0
-    line = r"^simulate: [\d,]+ steps so far \([\d,]+/s\), step \d+ of this walk, 1 walks to come, \d+ s$"
+    line = r"^simulate: [\d,]+ steps so far \([\d,]+/s\), 1 walks to come, \d+ s$"
     assert re.search(line, err, re.MULTILINE)
 
 
@@ -521,8 +521,8 @@ def test_ctrl_c_in_mutants_blames_no_mutant(
     monkeypatch.setattr(sys.modules["raftproof.budget"], "PROGRESS_SECONDS", 0.0)
     code, out, _ = run(["mutants", "vote-only-once", "half-rounded-down"], capsys)
     assert code == 3
-    assert "Interrupted at vote-only-once: the rows from there on are inconclusive." in out
-    assert "half-rounded-down" not in out
+    assert "Interrupted. Not checked: half-rounded-down" in out
+    assert "✗" not in out
 
 
 def test_failures_as_json_is_alone_on_stdout(capsys: pytest.CaptureFixture[str]) -> None:

@@ -12,6 +12,8 @@ from typing import Any
 import pytest
 
 from raftproof.cli import main
+from tests.conftest import ROOT
+from tests.support.marks import thorough
 
 PROGRAM = [sys.executable, "-m", "raftproof"]
 CHECK = ["check", "--servers=2", "--entries=1", "--crashes=1"]
@@ -81,15 +83,29 @@ COMMANDS = {
     "torture": "torture --simulated --seed=1 --runs=3",
     "lockstep": "judge lockstep --rules=raftimpl.core.raft:Raft --seed=1 --seeds=3 --steps=200",
     "mutants": "mutants half-rounded-down forget-log",
+    "mutants of own rules": "mutants half-rounded-down --rules=raftproof.raft.mutants:VoteOnlyOnce",
     "prove": "prove raft",
 }
+
+
+@pytest.mark.parametrize("name", [name if name == "simulate" else thorough(name) for name in COMMANDS])
+def test_two_workers_change_no_result(name: str) -> None:
+    command = COMMANDS[name].split()
+    assert result(*command, "--workers=2") == result(*command, "--workers=1")
+
+
+def test_two_workers_judge_histories_as_one_does() -> None:
+    files = [str(ROOT / "tests/data/histories" / name) for name in ("stale-read.log", "read-your-write.log", "none")]
+    judged = result("judge", "history", *files, "--workers=2")
+    assert [each["verdict"] for each in judged["histories"]] == ["reject", "accept", "unreadable"]
+    assert judged == result("judge", "history", *files, "--workers=1")
 
 
 @NEEDS_RAY
 @pytest.mark.thorough
 @pytest.mark.parametrize("command", COMMANDS.values(), ids=COMMANDS)
 def test_ray_changes_no_result(command: str) -> None:
-    assert result(*command.split(), "--ray=local:2") == result(*command.split())
+    assert result(*command.split(), "--ray=local:2") == result(*command.split(), "--workers=1")
 
 
 @NEEDS_RAY
@@ -103,7 +119,7 @@ def test_ray_changes_only_the_example_of_a_refutation() -> None:
 
 
 @pytest.mark.parametrize(
-    "option", ["--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--cases=0", "--checkpoint=/dev/null"]
+    "option", ["--workers=0", "--ray=", "--ray=local:0", "--ray=127.0.0.1:1", "--cases=0", "--checkpoint=/dev/null"]
 )
 def test_invalid_options(option: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main([*CHECK, option]) == 2

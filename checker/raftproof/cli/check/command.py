@@ -2,7 +2,7 @@
 
 import sys
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import AbstractContextManager, nullcontext, redirect_stdout
+from contextlib import redirect_stdout
 from dataclasses import asdict, dataclass, replace
 from functools import partial
 from pathlib import Path
@@ -11,7 +11,7 @@ from typing import Annotated, Any, NamedTuple
 import typer
 
 from raftproof import engine
-from raftproof.budget import SearchLimits, available_cores, default_memory
+from raftproof.budget import SearchLimits, default_memory
 from raftproof.cli import options as o
 from raftproof.cli.bounds import has_bounds, parse_bounds, refuse_for_model, with_bounds
 from raftproof.cli.check.library import library_report, library_total
@@ -42,10 +42,9 @@ from raftproof.raft.suite import SUITE, Exploration, run_explorations, run_suite
 from raftproof.raft.suite_results import SuiteResults, collect_results
 from raftproof.raft.system import raft_system
 from raftproof.report import dot, graphml
-from raftproof.tasks import LocalTasks, Tasks, tasks_on
+from raftproof.tasks import Tasks, require_valid_workers, tasks_on
 from raftproof.wording import counted
 
-MAX_WORKERS = 1_000
 MAX_CASES = 1_000
 
 GRAPH_WRITERS = {".graphml": graphml, ".dot": dot, ".gv": dot}
@@ -70,7 +69,6 @@ MODE = SEARCH.option(
 )
 SYMMETRY = SEARCH.flag("Explore states that differ only in the servers' names once.")
 MAX_MEMORY = o.LIMITS.option("SIZE", "Divide the exploration into cases to stay near this size, such as 8G.")
-WORKERS = o.PARALLEL.option("N", "Threads, or explorations at a time. [default: one for each core]")
 CASES = o.PARALLEL.option("N", "Divide the exploration into at least N cases, if the bounds allow.")
 CHECKPOINT = o.PARALLEL.option("DIR", "Save finished cases here, and skip those that are saved.")
 LIST = o.OUTPUT.flag("Only print the explorations of the suite, each as a command.", "--list")
@@ -98,14 +96,7 @@ class CheckOptions:
     def __post_init__(self) -> None:
         require_writable(self.json)
         require_directory(self.save, "--save")
-
-    def tasks(self) -> AbstractContextManager[Tasks]:
-        o.require_range("--workers", self.workers, 1, MAX_WORKERS)
-        if self.ray is None:
-            return nullcontext(LocalTasks(self.workers or available_cores()))
-        if self.workers:
-            raise UsageError("--workers cannot be combined with --ray: give --ray local:WORKERS")
-        return tasks_on(self.ray)
+        require_valid_workers(self.workers)
 
 
 class GraphOptions(NamedTuple):
@@ -133,7 +124,7 @@ def check(
     max_depth: Annotated[int | None, o.LIMITS.option("N", "Stop after this number of steps.")] = None,
     max_seconds: o.MaxSecondsOption = None,
     max_memory: Annotated[str | None, MAX_MEMORY] = None,
-    workers: Annotated[int | None, WORKERS] = None,
+    workers: o.WorkersOption = None,
     cases: Annotated[int | None, CASES] = None,
     checkpoint: Annotated[Path | None, CHECKPOINT] = None,
     ray: o.RayOption = None,
@@ -210,7 +201,6 @@ def check(
 
 def check_model(context: typer.Context, argument: str, options: CheckOptions) -> int:
     """Explore a model of the user, and print the result; return the exit code."""
-    o.require_range("--workers", options.workers, 1, MAX_WORKERS)
     refuse_for_model(context, FOR_MODELS)
     model = load_model(argument)
     limits = replace(options.limits, max_memory=options.limits.max_memory or default_memory())
@@ -263,7 +253,7 @@ def watch_suite(
 ) -> SuiteResults:
     """Run a suite, and print its explorations as they end."""
     echo = partial(typer.echo, err=options.json == STDOUT)
-    with options.tasks() as tasks:
+    with tasks_on(options.workers, options.ray) as tasks:
         echo(suite_title(suite))
         results = collect_results(
             suite, run(tasks), lambda exploration, result: echo(exploration_line(exploration, result))
@@ -363,7 +353,7 @@ def explore_in_cases(problem: RaftCheck, options: CheckOptions, cases: int | Non
     if cases is None:  # a single case would leave nothing to resume or to distribute
         cases = 2 if checkpoint or options.ray else 1
     limits = options.limits
-    with options.tasks() as tasks:
+    with tasks_on(options.workers, options.ray) as tasks:
         if limits.max_memory is None and tasks.shares_memory:
             limits = replace(limits, max_memory=default_memory())
         return CaseSplit(problem, tasks, limits, checkpoint, print_note).run(cases)

@@ -21,6 +21,7 @@ from raftproof.history.judge import MAX_CONFIGURATIONS, judge_history
 from raftproof.history.loading import ValueText
 from raftproof.history.models.transactions import ISOLATION_LEVELS
 from raftproof.report.history_picture import page, picture, require_picture
+from raftproof.tasks import Tasks, tasks_on
 
 HISTORY = o.OptionGroup("The history")
 STORE = o.OptionGroup("A correct store")
@@ -42,7 +43,8 @@ CONFIGURATIONS = o.LIMITS.option("N", "Stop when the search has this many config
 PICTURE = o.OUTPUT.option("FILE", "Draw the operations: FILE.svg, or FILE.html with the report.", "--picture")
 JUNIT = o.OUTPUT.option("FILE", "Write JUnit XML, with a test for each history.")
 
-FileJudge = Callable[[str], HistoryJudgement]
+FileJudge = Callable[..., HistoryJudgement]
+"""`judge_with_progress` with the options of the command line."""
 
 
 def history(
@@ -55,6 +57,7 @@ def history(
     max_configurations: Annotated[int, CONFIGURATIONS] = MAX_CONFIGURATIONS,
     max_seconds: o.MaxSecondsOption = None,
     max_memory: Annotated[str | None, o.LIMITS.option("SIZE", "Stop at this memory use, such as 500M.")] = None,
+    workers: o.WorkersOption = None,
     picture_file: Annotated[str | None, PICTURE] = None,
     junit: Annotated[Path | None, JUNIT] = None,
     json: o.JsonOption = None,
@@ -88,16 +91,17 @@ def history(
         initial=UNKNOWN if initial is None else ValueText(initial),
         max_configurations=max_configurations,
         max_seconds=max_seconds,
-        max_memory=o.parse_memory(max_memory) or default_memory(),
         shrink=len(files) == 1,  # the one line for each of several files has no room for the contradiction
     )
-    if len(files) == 1:
-        return judge_one(files[0], judge, picture_file, junit, json)
-    return judge_several(files, judge, junit, json)
+    memory = o.parse_memory(max_memory) or default_memory()
+    with tasks_on(workers) as tasks:
+        if len(files) == 1:
+            return judge_one(files[0], partial(judge, max_memory=memory), picture_file, junit, json)
+        return judge_several(files, judge, memory, tasks, junit, json)
 
 
-def judge_with_progress(file: str, /, **options: Any) -> HistoryJudgement:
-    with progress_on_stderr(file, search_progress) as progress:
+def judge_with_progress(file: str, /, may_redraw: bool = True, **options: Any) -> HistoryJudgement:
+    with progress_on_stderr(file, search_progress, may_redraw) as progress:
         return judge_history(file, progress=progress, **options)
 
 
@@ -118,13 +122,28 @@ def judge_one(file: str, judge: FileJudge, picture_file: str | None, junit: Path
     return print_judgement(judgement, json)
 
 
-def judge_several(files: Sequence[str], judge: FileJudge, junit: Path | None, json: str | None) -> int:
+def report_of_file(judge: FileJudge, file: str) -> history_report.FileReport:
+    try:
+        return history_report.judged_file(judge(file))
+    except FormatError as error:
+        return history_report.unreadable_file(file, error)
+
+
+def is_ordinary(file: str) -> bool:
+    """Return whether a worker can open it. Stdin and the pipes of a shell, such as /dev/fd/63, are this process's."""
+    return file != "-" and not file.startswith(("/dev/", "/proc/"))
+
+
+def judge_several(
+    files: Sequence[str], judge: FileJudge, memory: int | None, tasks: Tasks, junit: Path | None, json: str | None
+) -> int:
+    """Judge each file as a task. The workers share the memory."""
+    if not all(is_ordinary(file) for file in files):
+        tasks = Tasks()
+    width = min(tasks.width, len(files))
+    judge = partial(judge, max_memory=memory and max(1, memory // width), may_redraw=width == 1)
     reports = []
-    for file in files:
-        try:
-            report = history_report.judged_file(judge(file))
-        except FormatError as error:
-            report = history_report.unreadable_file(file, error)
+    for report in tasks.map(partial(report_of_file, judge), files):
         print_text(report.headline, json)
         reports.append(report)
     verdict = history_report.worst_verdict(reports)

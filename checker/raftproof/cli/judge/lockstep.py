@@ -30,7 +30,7 @@ from raftproof.judgement import Judgement
 from raftproof.raft.rules import code_of, variant_name, variant_options
 from raftproof.report.narration.recordings import narrate_schedule
 from raftproof.report.web.page import Page, html
-from raftproof.tasks import tasks_on
+from raftproof.tasks import Tasks, tasks_on
 
 REFERENCE_ADAPTER = "raftproof.conformance.lockstep.reference_adapter"
 
@@ -50,7 +50,6 @@ SEEDS = SCHEDULES.option("N", "Use N consecutive seeds, and report the worst ver
 REPLAY = SCHEDULES.option("FILE", "Only repeat the schedule in this file, written by --save.")
 SCRIPT = SCHEDULES.option("NAME", f"Only run this schedule, written by hand: {', '.join(SCRIPTS)}.")
 TIMEOUT = o.LIMITS.option("SECONDS", "Timeout for one response of the adapter. Time without a CPU does not count.")
-WORKERS = o.PARALLEL.option("N", "Adapters that run at a time in the suite. [default: one for each core]")
 SAVE = o.OUTPUT.option("FILE", "Save the schedule of each finding; FILE.html draws it. More files get -2, -3.")
 
 
@@ -72,7 +71,7 @@ def lockstep(
     strict: StrictOption = False,
     max_seconds: o.MaxSecondsOption = None,
     timeout: Annotated[float, TIMEOUT] = RESPONSE_TIMEOUT_S,
-    workers: Annotated[int | None, WORKERS] = None,
+    workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     save: Annotated[Path | None, SAVE] = None,
     json: o.JsonOption = None,
@@ -120,19 +119,21 @@ def lockstep(
     o.require_range("--seeds", seeds, 1)
     common = given(servers=servers, network=chosen_network, allow=allowed, strict=strict, max_seconds=max_seconds)
     random = given(steps=steps, runs=runs, spares=spares)
-    of_suite = given(effort=effort, workers=workers)
-    if random and of_suite:
-        raise UsageError(f"--{min(of_suite)} is for the suite: it cannot be combined with --{min(random)}")
-    if ray and not random:
-        of_suite["workers"] = workers or 1  # each seed gets one CPU of the cluster
-    chosen = judge_lockstep if random else judge_lockstep_suite
-    judge = partial(chosen, command, timeout=timeout, **common, **random, **of_suite)
+    if random and effort is not None:
+        raise UsageError(f"--effort is for the suite: it cannot be combined with --{min(random)}")
     first_seed = o.seed_or_random(seed)
-    if seeds > 1 or ray:
-        with tasks_on(ray, partial(code_of, rules)) as tasks:
-            judgement = judge_seeds(judge, range(first_seed, first_seed + seeds), tasks, save, print_headline)
-    else:
-        judgement = judge_with_progress(judge, first_seed, save, is_suite=not random)
+    with tasks_on(workers, ray, partial(code_of, rules)) as tasks:
+        if random:
+            judge = partial(judge_lockstep, command, timeout=timeout, **common, **random)
+        else:
+            # The parts of the suite are smaller tasks than its seeds. On Ray, each seed has one CPU.
+            of_suite = given(effort=effort, workers=1 if ray else tasks.width)
+            judge = partial(judge_lockstep_suite, command, timeout=timeout, **common, **of_suite)
+        if seeds > 1 or ray:
+            for_seeds = tasks if random or ray else Tasks()
+            judgement = judge_seeds(judge, range(first_seed, first_seed + seeds), for_seeds, save, print_headline)
+        else:
+            judgement = judge_with_progress(judge, first_seed, save, is_suite=not random)
     draw_schedules(judgement, save)
     return print_judgement(judgement, json)
 

@@ -1,6 +1,5 @@
 """`raftproof mutants`: check that the checker finds the known bugs, and reports no others."""
 
-from dataclasses import replace
 from functools import partial
 from typing import Annotated
 
@@ -11,11 +10,11 @@ from raftproof.cli.check.report import recorded_and_saved
 from raftproof.cli.exits import EXIT_CODES, SUCCESS
 from raftproof.cli.mutants.report import mutant_document, mutant_list, mutants_text
 from raftproof.cli.output import print_text, write_document
-from raftproof.cli.progress import progress_on_stderr
+from raftproof.cli.progress import status_on_stderr
 from raftproof.files import require_directory, require_writable
-from raftproof.raft.mutants import MUTANTS, Mutant, mutant_named
-from raftproof.raft.mutants.runner import check_mutants, check_mutants_on_workers, verdict_of_mutants
-from raftproof.raft.rules import code_of, variant_name, variant_named
+from raftproof.raft.mutants import MUTANTS, mutant_named
+from raftproof.raft.mutants.runner import check_mutants, mutant_of_variant, verdict_of_mutants
+from raftproof.raft.rules import code_of, variant_name
 from raftproof.tasks import tasks_on
 
 NAMES = typer.Argument(metavar="[NAME...]", help="The mutants to check. [default: all]")
@@ -27,6 +26,7 @@ def mutants(
         bool, o.OUTPUT.flag("Only list the mutants, with their changes and sources.", "--list")
     ] = False,
     rules: o.RulesOption = None,
+    workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     json: o.JsonOption = None,
     save: o.SaveOption = None,
@@ -49,14 +49,16 @@ def mutants(
       raftproof mutants commit-old-terms --save found
       raftproof mutants
     """
-    chosen = [with_rules(mutant_named(name), rules) for name in names or MUTANTS]
+    chosen = [mutant_of_variant(variant_name(mutant_named(name).name, rules) or name) for name in names or MUTANTS]
     if list_only:
         typer.echo(mutant_list(chosen))
         return SUCCESS
     require_writable(json)
     require_directory(save, "--save")
-    with progress_on_stderr("mutants") as progress, tasks_on(ray, partial(code_of, rules)) as tasks:
-        rows = check_mutants_on_workers(chosen, tasks, progress) if ray else list(check_mutants(chosen, progress))
+    with status_on_stderr("mutants") as status, tasks_on(workers, ray, partial(code_of, rules)) as tasks:
+        rows = check_mutants(chosen, tasks, lambda done, total: status.show(f"{done} of {total} explorations"))
+    checked = {row.mutant.name for row in rows}
+    unchecked = [mutant.name for mutant in chosen if mutant.name not in checked]
     documents = []
     for row in rows:
         counterexample = None
@@ -64,12 +66,6 @@ def mutants(
             saved = recorded_and_saved(row.result.counterexample, row.mutant.bounds, row.mutant.name, save)
             counterexample = saved.document
         documents.append(mutant_document(row, counterexample))
-    write_document("mutants", {"rows": documents}, json)
-    print_text(mutants_text(rows), json)
-    return EXIT_CODES[verdict_of_mutants(rows)]
-
-
-def with_rules(mutant: Mutant, rules: str | None) -> Mutant:
-    """Return the mutant as a change of these rules, if there are any."""
-    name = variant_name(mutant.name, rules) or mutant.name
-    return replace(mutant, name=name, variant=variant_named(name))
+    write_document("mutants", {"rows": documents, "unchecked": unchecked}, json)
+    print_text(mutants_text(rows, unchecked), json)
+    return EXIT_CODES[verdict_of_mutants(rows, unchecked)]

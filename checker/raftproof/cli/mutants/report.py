@@ -31,7 +31,7 @@ def mutant_list(mutants: Sequence[Mutant]) -> str:
     return table_text(table)
 
 
-def mutants_text(rows: Sequence[CheckedMutant]) -> str:
+def mutants_text(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
     """Return the table of results, its notes, and a last line with the verdict. One mutant alone is explained, too."""
     lines = [results_table(rows)]
     for note in (*invisible_notes(rows), LEGEND):
@@ -40,7 +40,7 @@ def mutants_text(rows: Sequence[CheckedMutant]) -> str:
         mutant = rows[0].mutant
         found = rows[0].result.counterexample
         lines += ["", counterexample_text(found, narrated(found, mutant.bounds, mutant.name)), ""]
-    return "\n".join([*lines, *wrapped(last_line(rows))])
+    return "\n".join([*lines, *wrapped(last_line(rows, unchecked))])
 
 
 def results_table(rows: Sequence[CheckedMutant]) -> str:
@@ -77,13 +77,15 @@ def invisible_notes(rows: Sequence[CheckedMutant]) -> Iterator[str]:
         yield f"Not seen by the specification: {', '.join(names)}: {reason}."
 
 
-def last_line(rows: Sequence[CheckedMutant]) -> str:
+def last_line(rows: Sequence[CheckedMutant], unchecked: Sequence[str]) -> str:
     wrong = [row.mutant.name for row in rows if row.is_wrong]
     if wrong:
         return f"Not as the table says: {', '.join(wrong)}"
     inconclusive = [row.mutant.name for row in rows if row.is_inconclusive]
     if inconclusive:
-        return f"Interrupted at {', '.join(inconclusive)}: the rows from there on are inconclusive."
+        return f"Inconclusive: {', '.join(inconclusive)}"
+    if unchecked:
+        return f"Interrupted. Not checked: {', '.join(unchecked)}"
     return f"All {len(rows)} rows are as the table says."
 
 

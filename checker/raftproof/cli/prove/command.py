@@ -8,7 +8,6 @@ from typing import Annotated
 import typer
 
 from raftimpl.core.raft import Raft
-from raftproof.budget import available_cores
 from raftproof.cli import options as o
 from raftproof.cli.exits import EXIT_CODES
 from raftproof.cli.output import print_text, write_document
@@ -27,16 +26,14 @@ from raftproof.prove import (
 from raftproof.prove.safety.portfolio import BUILT_IN_CERTIFICATE, certificate_document, load_certificate
 from raftproof.raft.rules import code_of, variant_name, variant_named
 from raftproof.report.json_text import json_text
-from raftproof.tasks import LocalTasks, Tasks, tasks_on
+from raftproof.tasks import Tasks, tasks_on
 
 SUBJECTS = ("all", "quorum", "raft", "code")
-MAX_WORKERS = 256
 MAX_SEED = 2**31 - 1
 
 CODE = o.OptionGroup("The code (with `prove code`)")
 STORED_PROOFS = o.OptionGroup("Stored proofs (with `prove raft`)")
 
-WORKERS = CODE.option("N", "Number of processes. [default: one for each core]")
 SEED = CODE.option("N", "Random seed of the solver. [default: 0]")
 COMPARE = CODE.flag("Test the prover: run an example of each path on CPython, too.", "--compare")
 SMTLIB = CODE.option("FOLDER", "Write the proved queries there, in SMT-LIB, for another solver.")
@@ -51,13 +48,13 @@ def prove(
     ] = "all",
     rules: o.RulesOption = None,
     mutant: o.MutantOption = None,
-    workers: Annotated[int | None, WORKERS] = None,
     seed: Annotated[int | None, SEED] = None,
     compare: Annotated[bool, COMPARE] = False,
     smtlib: Annotated[Path | None, SMTLIB] = None,
     cold: Annotated[bool, COLD] = False,
     certificate: Annotated[Path | None, CERTIFICATE] = None,
     write_certificate: Annotated[Path | None, WRITE_CERTIFICATE] = None,
+    workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     json: o.JsonOption = None,
 ) -> int:
@@ -88,37 +85,30 @@ def prove(
       raftproof prove raft --cold
     """
     subject = o.one_of("proof", subject, SUBJECTS)
-    of_code = {"--rules": rules, "--mutant": mutant, "--workers": workers, "--seed": seed, "--smtlib": smtlib}
+    of_code = {"--rules": rules, "--mutant": mutant, "--seed": seed, "--smtlib": smtlib}
     refuse_ignored(subject, "code", of_code | {"--compare": compare or None})
     refuse_ignored(subject, "raft", {"--certificate": certificate, "--write-certificate": write_certificate})
-    require_valid_numbers(workers, seed, ray)
+    o.require_range("--seed", seed, 0, MAX_SEED)
     variant = variant_name(mutant, rules)
     variant_named(variant)
     require_writable(json, write_certificate)
     require_directory(smtlib, "--smtlib")
     outcomes: list[Outcome] = []
-    if subject in ("all", "quorum"):
-        outcomes += prove_quorums()
-    with tasks_on(ray, partial(code_of, variant)) as tasks:
+    with tasks_on(workers, ray, partial(code_of, variant)) as tasks:
+        if subject in ("all", "quorum"):
+            outcomes += prove_quorums()
         if subject in ("all", "raft"):
             stored = None if cold else certificate or BUILT_IN_CERTIFICATE
-            outcomes += prove_safety(stored, write_certificate, tasks if ray else None)
+            outcomes += prove_safety(stored, write_certificate, tasks)
         if subject in ("all", "code"):
             options = CodeOptions(seed or 0, compare, smtlib and smtlib.absolute())
-            proof = prove_rules(variant, options, tasks if ray else LocalTasks(workers or available_cores()))
+            proof = prove_rules(variant, options, tasks)
             report = code_report(subject, outcomes, proof, variant)
         else:
             report = theorems_report(subject, outcomes)
     write_document("proof", report.document, json)
     print_text(report.text, json)
     return EXIT_CODES[report.verdict]
-
-
-def require_valid_numbers(workers: int | None, seed: int | None, ray: str | None) -> None:
-    o.require_range("--workers", workers, 1, MAX_WORKERS)
-    o.require_range("--seed", seed, 0, MAX_SEED)
-    if workers and ray:
-        raise UsageError("--workers cannot be combined with --ray: give --ray local:WORKERS")
 
 
 def refuse_ignored(subject: str, owner: str, options: dict[str, object]) -> None:
@@ -138,7 +128,7 @@ def prove_rules(variant: str | None, options: CodeOptions, tasks: Tasks) -> Code
         return prove_code(partial(variant_named, variant) if variant else Raft, options, progress, tasks)
 
 
-def prove_safety(certificate: Path | None, write_certificate: Path | None, tasks: Tasks | None) -> tuple[Outcome, ...]:
+def prove_safety(certificate: Path | None, write_certificate: Path | None, tasks: Tasks) -> tuple[Outcome, ...]:
     """Prove Raft's safety, with the stored proofs of a certificate if there is one."""
     known = load_certificate(certificate) if certificate else {}
     started = time.monotonic()

@@ -22,7 +22,7 @@ from raftproof.tasks import tasks_on
 CLUSTER = o.OptionGroup("The cluster")
 RUNS = o.OptionGroup("Runs")
 
-SIMULATED = CLUSTER.flag("Use virtual time, disks and network, in one process.", "--simulated")
+SIMULATED = CLUSTER.flag("Use virtual time, disks and network: a cluster is one process.", "--simulated")
 RULES = CLUSTER.option("MODULE:CLASS", "Use your subclass of Raft, such as my_rules:MyRaft.")
 MUTANT = CLUSTER.option("NAME", "Use a server with a known bug; `--mutant list` lists them.")
 SECONDS = RUNS.option("SECONDS", "Duration of the faults in a run. With --simulated: start no new run after this time.")
@@ -41,6 +41,7 @@ def torture(
     seed: Annotated[int | None, SEED] = None,
     runs: Annotated[int | None, RUN_COUNT] = None,
     faults: Annotated[int | None, FAULTS] = None,
+    workers: o.WorkersOption = None,
     ray: o.RayOption = None,
     keep: Annotated[Path | None, KEEP] = None,
     json: o.JsonOption = None,
@@ -77,8 +78,8 @@ def torture(
     o.require_range("--faults", faults, 0)
     if not 0 < seconds < inf:
         raise UsageError(f"invalid --seconds {seconds:g}: expected a number above 0")
-    if ray and not simulated:
-        raise UsageError("--ray needs --simulated")
+    if not simulated and (ray or workers is not None):  # clusters of real processes would disturb each other's timing
+        raise UsageError(f"{'--ray' if ray else '--workers'} needs --simulated")
     require_writable(json)
     require_directory(keep, "--keep")
     with o.importing_server():
@@ -98,8 +99,8 @@ def torture(
         signal.signal(signal.SIGTERM, signal.default_int_handler)  # as Ctrl-C, so that no server outlives this process
     started = time.monotonic()
     done = []
-    with tasks_on(ray, partial(code_of, variant)) as tasks, status_on_stderr("torture") as status:
-        for run in run_series(plan, runs, seconds, keep, tasks if ray else None):
+    with tasks_on(workers, ray, partial(code_of, variant)) as tasks, status_on_stderr("torture") as status:
+        for run in run_series(plan, runs, seconds, keep, tasks):
             done.append(run)
             status.show(f"{len(done):,} runs, the last with seed {run.seed}, {time.monotonic() - started:.0f} s")
     spent = time.monotonic() - started

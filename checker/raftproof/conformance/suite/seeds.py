@@ -34,7 +34,7 @@ def judge_seeds(
     save: Path | None = None,
     on_judgement: Callable[[Judgement], None] = lambda _: None,
 ) -> Judgement:
-    """Judge one seed after another, up to the first rejection. Return the first of the worst judgements.
+    """Judge the seeds in order, up to the first rejection. Return the first of the worst judgements.
 
     Its schedules are written to `save` and numbered files.
     """

@@ -119,7 +119,7 @@ def prove_raft(
     if wrong:
         raise ModelError(f"invalid specification: {wrong[0]}")
     prover = Prover(specification, certificate, progress)
-    if tasks and specification is RAFT:
+    if tasks and tasks.width > 1 and specification is RAFT:
         prover.collect(tasks.map(partial(prove_theorem, certificate), range(len(theorems(RAFT)))))
     outcomes = [prover.outcome(theorem) for theorem in theorems(specification)]
     return SafetyProof(specification, (*outcomes, every_action_happens(specification)), prover.found)

@@ -4,20 +4,19 @@ A harmful mutant is explored twice: for the property that it should violate, and
 specification. A harmless one is explored once, for all properties.
 """
 
-import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
 from typing import NamedTuple
 
-from raftproof.budget import SearchProgress
 from raftproof.engine import Result, check
-from raftproof.raft.mutants.catalogue import Mutant
+from raftproof.raft.mutants.catalogue import Mutant, mutant_named
 from raftproof.raft.properties import property_named, raft_properties
 from raftproof.raft.properties.refinement import NAME, violated_action
+from raftproof.raft.rules import split_name, variant_named
 from raftproof.raft.system import raft_system
 from raftproof.tasks import Tasks
 from raftproof.verdict import Verdict
-
-EXPLORATIONS_PER_PROGRESS_NOTE = 10
 
 
 class CheckedMutant(NamedTuple):
@@ -46,80 +45,66 @@ class CheckedMutant(NamedTuple):
 
     @property
     def is_wrong(self) -> bool:
-        """Whether the results contradict the declaration. An interrupted exploration contradicts nothing."""
+        """Whether the results contradict the declaration. An inconclusive exploration contradicts nothing."""
         return not self.is_inconclusive and not self.is_as_expected
 
 
-def verdict_of_mutants(checked: Sequence[CheckedMutant]) -> Verdict:
+def verdict_of_mutants(checked: Sequence[CheckedMutant], unchecked: Sequence[str]) -> Verdict:
     """Return the verdict on the statement "every mutant behaves as it declares"."""
     if any(each.is_wrong for each in checked):
         return "violated"
-    return "inconclusive" if any(each.is_inconclusive for each in checked) else "holds"
-
-
-def check_mutants(mutants: Sequence[Mutant], progress: Callable[[SearchProgress], None]) -> Iterator[CheckedMutant]:
-    """Check the mutants one after another, up to the first that is interrupted."""
-    for mutant in mutants:
-        result = explore_mutant(mutant, mutant.violates, progress)
-        refined = result
-        if mutant.violates and result.limit != "interrupted":
-            refined = explore_mutant(mutant, NAME, progress)
-        yield CheckedMutant(mutant, result, refined)
-        if refined.limit == "interrupted":
-            return
+    return "inconclusive" if unchecked or any(each.is_inconclusive for each in checked) else "holds"
 
 
 class MutantTask(NamedTuple):
-    """One exploration of a mutant, for a worker."""
+    """One exploration of a mutant. It has names, because a class that combines two variants cannot be pickled."""
 
-    mutant: Mutant
+    variant: str
     only: str | None
     """The name of the property to check; None for all."""
 
-    @property
-    def expects_violation(self) -> bool:
-        return bool(self.mutant.refused if self.only == NAME else self.only)
+    def run(self) -> Result:
+        return explore_mutant(mutant_of_variant(self.variant), self.only, workers=1)
 
 
-def check_mutants_on_workers(
-    mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[SearchProgress], None]
-) -> list[CheckedMutant]:
-    """Check the mutants in parallel."""
-    waiting = []
-    for mutant in mutants:
-        waiting.append(MutantTask(mutant, mutant.violates))
-        if mutant.violates:
-            waiting.append(MutantTask(mutant, NAME))
+def mutant_of_variant(name: str) -> Mutant:
+    """Return the mutant in the name of a variant, as a change of the own rules in that name, if there are any."""
+    mutant, _ = split_name(name)
+    return replace(mutant_named(mutant or name), name=name, variant=variant_named(name))
+
+
+def check_mutants(mutants: Sequence[Mutant], tasks: Tasks, progress: Callable[[int, int], None]) -> list[CheckedMutant]:
+    """Check mutants of the catalogue. After Ctrl-C, those with an unfinished exploration are left out.
+
+    `progress` is called with the number of finished explorations, and their total.
+    """
+    expects_violation = {MutantTask(each.name, each.violates): each.violates is not None for each in mutants}
+    expects_violation |= {MutantTask(each.name, NAME): each.refused is not None for each in mutants if each.violates}
     # Explorations that find nothing take longest. They start first, so that the workers finish together.
-    waiting.sort(key=lambda task: task.expects_violation)
+    waiting = sorted(expects_violation, key=lambda task: expects_violation[task])
 
-    results: dict[tuple[str, str | None], Result] = {}
-    started = time.monotonic()
-    running = tasks.map(lambda task: explore_mutant(task.mutant, task.only, workers=1), waiting)
-    for task, result in zip(waiting, running, strict=True):
-        results[task.mutant.name, task.only] = result
-        if len(results) % EXPLORATIONS_PER_PROGRESS_NOTE == 0:
-            note = f"{len(results)} of {len(waiting)} explorations"
-            progress(SearchProgress(0, 0, 0, 0, time.monotonic() - started, note))
+    results: dict[MutantTask, Result] = {}
+    with suppress(KeyboardInterrupt):
+        for task, result in zip(waiting, tasks.map(MutantTask.run, waiting), strict=True):
+            if result.limit == "interrupted":  # a search in this process has caught Ctrl-C
+                break
+            results[task] = result
+            progress(len(results), len(waiting))
 
     checked = []
     for mutant in mutants:
-        result = results[mutant.name, mutant.violates]
-        refined = results[mutant.name, NAME] if mutant.violates else result
-        checked.append(CheckedMutant(mutant, result, refined))
+        found = results.get(MutantTask(mutant.name, mutant.violates))
+        refined = results.get(MutantTask(mutant.name, NAME)) if mutant.violates else found
+        if found and refined:
+            checked.append(CheckedMutant(mutant, found, refined))
     return checked
 
 
-def explore_mutant(
-    mutant: Mutant,
-    only: str | None,
-    progress: Callable[[SearchProgress], None] | None = None,
-    workers: int | None = None,
-) -> Result:
+def explore_mutant(mutant: Mutant, only: str | None, workers: int | None = None) -> Result:
     """Explore a mutant within its bounds, for one property or for all."""
     properties = (property_named(only, mutant.bounds, mutant.variant),) if only else raft_properties(mutant.bounds)
     system = raft_system(mutant.bounds, mutant.variant)
-    return check(system, properties, workers=workers, progress=progress, bounds=mutant.bounds.to_dict())
+    return check(system, properties, workers=workers, bounds=mutant.bounds.to_dict())
 
 
 def is_as_expected(mutant: Mutant, result: Result) -> bool:

@@ -178,7 +178,7 @@ def test_the_command_runs_the_suite_and_draws_each_finding(tmp_path: Path, capsy
     [
         ("--effort 0", "invalid effort 0.0"),
         ("--effort nan", "invalid effort nan"),
-        ("--workers 0", "workers is too small"),
+        ("--workers 0", "invalid --workers 0"),
         ("--effort 2 --steps 100", "--effort is for the suite: it cannot be combined with --steps"),
     ],
 )
