@@ -55,12 +55,12 @@ with locked("test"):
 def test_a_memory_limit_that_cannot_be_measured_is_refused(tmp_path: Path) -> None:
     code = """
 from unittest.mock import patch
-from raftproof.budget import Limits
+from raftproof.budget import SearchLimits
 from raftproof.errors import UsageError
 
 with patch("builtins.open", side_effect=FileNotFoundError):  # no /proc
     try:
-        Limits(max_memory=2**30)
+        SearchLimits(max_memory=2**30)
     except UsageError:
         print("refused")
 """
